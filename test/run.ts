@@ -5,6 +5,7 @@
  *   --all              the slow ones too
  *   --rest             only the slow ones. Its summary and exit code include those of the last
  *                      `npm test` since the compilation
+ *   --release          with --rest: also the files that are tagged for a release
  *   --store, --broker  only the tests of that package
  *   <path or word>...  only the files that fit, which may take as long as they like
  *   --name <pattern>   only the tests whose names match
@@ -36,6 +37,7 @@ const { values, positionals: words } = parseArgs({
   options: {
     all: { type: 'boolean' },
     rest: { type: 'boolean' },
+    release: { type: 'boolean' },
     store: { type: 'boolean' },
     broker: { type: 'boolean' },
     name: { type: 'string' },
@@ -49,7 +51,13 @@ function chosenFiles(): TestFile[] {
   const files = testFilesIn(root, folders)
   if (words.length > 0) return fitting(root, files, words)
   if (values.all) return files
-  if (values.rest) return files.filter(({ isSlow }) => isSlow)
+  if (values.rest) {
+    const slow = files.filter(({ isSlow }) => isSlow)
+    const due = slow.filter(({ isForRelease }) => values.release || !isForRelease)
+    const left = slow.length - due.length
+    if (left > 0) console.log(`Leaves out ${left} files of benchmarks; --release runs them too.`)
+    return due
+  }
   const quick = files.filter(({ isSlow }) => !isSlow)
   const slow = files.length - quick.length
   console.log(`Leaves out ${slow} slow files; npm run test:all runs them too.`)

@@ -2,6 +2,7 @@
  * Goal: the benchmark of buckets keeps working, and its events compress about as real ones do.
  * Method: it runs in its small mode, in which it checks each offset, batch and row.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

@@ -2,6 +2,7 @@
  * Goal: the benchmark of upkeep on a large store keeps working, and only its turns with upkeep have
  * any. Method: it runs in its small mode, in which it checks the offset of each message.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

@@ -3,6 +3,7 @@
  * program runs in its small mode. Its figures are looked at for what was run and checked, never for
  * how fast it was.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

@@ -8,7 +8,7 @@
  *                  from the cheapest on
  *   --slow         also tries the slow files of a folder
  *   --changed      only the mutants of files that commits have changed since the last release, for
- *                  about four minutes of CPU time (changed.ts)
+ *                  about two minutes of CPU time (changed.ts)
  *   --store, --broker  only the mutants whose test belongs to that package
  *   --list         prints the chosen rules, and runs nothing
  */
@@ -27,7 +27,7 @@ import { Judge, type Tests } from './judge.ts'
 import { type Mutant, mutated, type TrialMutant } from './mutant.ts'
 import { Workshop } from './workshop.ts'
 
-const CHANGED_CPU_SECONDS = 240
+const CHANGED_CPU_SECONDS = 120
 
 const { values, positionals: words } = parseArgs({
   options: {

@@ -2,6 +2,7 @@
  * Goal: --against measures each build by its own code, in a process of its own, and builds a commit
  * once. Method: a copy of this build that notes who loads it, and a repository of two commits.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -2,6 +2,7 @@
  * Goal: the suite `cluster` runs each case in the place, and with the options, that its name says.
  * Method: its small mode, and the frames that the nodes send for a lookup.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * their small modes, in which they check every answer. Their figures are looked at for what was
  * run, never for how fast it was.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

@@ -2,6 +2,7 @@
  * Goal: the benches of a bucket keep working on S3. Method: the compiled program runs in its small
  * mode against a real server; it checks its answers itself.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

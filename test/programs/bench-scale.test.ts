@@ -2,6 +2,7 @@
  * Goal: the suite `scale` keeps working, reuses its stores and draws what it has measured. Method:
  * its small mode, which checks every answer, and a chart of made-up figures.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, statSync } from 'node:fs'

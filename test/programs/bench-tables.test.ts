@@ -2,6 +2,7 @@
  * Goal: compact() packs the tables of a store that was merged in data format 3, and no data set
  * grows by that. Method: the small mode of the suite `tables`.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

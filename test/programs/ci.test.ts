@@ -63,7 +63,7 @@ test('a release has all mutants, all fixed seeds and fresh seeds', { skip }, () 
   assert.deepEqual(run(['release']), {
     status: 0,
     programs: [`${SAFETY} [1]`, `${RAFT} [1]`, `${SEEDS} --minutes 30 [1]`],
-    last: `${RUNNER} --rest [1]`,
+    last: `${RUNNER} --rest --release [1]`,
   })
 })
 

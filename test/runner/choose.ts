@@ -8,6 +8,8 @@ export interface TestFile {
   readonly source: string
   /** The comment at its head has the tag `@slow`, so `npm test` leaves it out. */
   readonly isSlow: boolean
+  /** The tag `@release`: CI runs this slow file only for a release. */
+  readonly isForRelease: boolean
   /** The tag `@twoCores`: the file's work grows when it is starved, so it gets two cores. */
   readonly cores: 1 | 2
   /** As recorded, or a guess for a file that has never run. */
@@ -33,7 +35,8 @@ export function testFilesIn(root: string, folders: readonly string[]): TestFile[
       const [head] = readFileSync(join(root, source), 'utf8').split('*/', 1)
       const isSlow = /^ \* @slow$/m.test(head)
       const cost = costs.get(source) ?? (isSlow ? GUESS_IF_SLOW : GUESS)
-      return { source, isSlow, cores: /^ \* @twoCores$/m.test(head) ? 2 : 1, cost }
+      const isForRelease = /^ \* @release$/m.test(head)
+      return { source, isSlow, isForRelease, cores: /^ \* @twoCores$/m.test(head) ? 2 : 1, cost }
     })
     .sort((a, b) => b.cores - a.cores || seconds(b) - seconds(a))
 }
