@@ -116,6 +116,23 @@ test('a cluster that is retired during its own collection keeps its checkpoints'
   assert.equal((await source.collectGarbage()).manifests, 1)
 })
 
+test("a cluster that is retired while its source is collected keeps the source's objects", async t => {
+  const { bucket, source, copy, restore, retire } = await drill(t, 0)
+  const sibling = await restore('sibling')
+  await Promise.all([source.close(), sibling.close()])
+  await retire()
+  let isRetired = false
+  // After the note has become final, the collector lists the notes, reads them, and lists again.
+  bucket.intercept(NOTE_PUT, () => {
+    bucket.intercept({ ...NOTE_PUT, method: 'get' }, async () => {
+      await retire(sibling.clusterId)
+      isRetired = true
+    })
+  })
+  assert.equal((await copy.collectGarbage()).objects, 0)
+  assert.ok(isRetired)
+})
+
 test('cancelRetirement() rejects an id that is malformed, not retired or ambiguous', async t => {
   const { optionsOf, open, restore, retire, cancel } = await drill(t)
   await assert.rejects(cancel('x'), { code: 'INVALID_REQUEST', message: /UUID/ })

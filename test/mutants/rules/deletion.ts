@@ -375,4 +375,11 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     replacement: 'await Promise.resolve().catch(',
     test: ['test/main/cli/tuning/trial-bucket.test.ts', 'an interruption or a failure'],
   },
+  {
+    rule: 'a cluster that is retired between two listings counts as living',
+    file: 'src/workers/io/garbage/collect-retired.ts',
+    find: 'await readNotes(bucket, await bucket.list(CLUSTER_PREFIX), collection.shard)',
+    replacement: 'notes',
+    test: ['test/store/final-retirement.test.ts', 'retired while its source is collected'],
+  },
 ]

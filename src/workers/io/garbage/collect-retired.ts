@@ -12,8 +12,8 @@
  *     retired shard has a row for it, and no living one has.
  *  5. What tells about an object goes after it: callers' objects, then manifests and tails, then
  *     tables, then origins, and the note last. So any leader can go on after a crash.
- *  6. A damaged table, manifest or tail of a retired shard stops nothing; the objects that only it
- *     knew stay.
+ *  6. A damaged table, manifest or tail of a final retirement stops nothing; the objects that only
+ *     it knew stay.
  *  7. An object that cannot be deleted keeps only what tells about it: a caller's object the
  *     shards' states and tables, and any object the origins and the note.
  *  8. The note of an active cluster stays for a day, so that relatives can report a cancellation.
@@ -84,11 +84,15 @@ export async function collectRetired(
       const shards: RetiredShard[] = []
       for (const shard of content.shards) shards.push(await readRetiredShard(bucket, shard))
       due.push({ note, clusterIds: content.clusterIds, shards })
-    } else {
-      for (const shard of content.shards) livingShards.add(shard)
     }
   }
   if (due.length === 0) return result
+  // The notes are listed again: a cluster that was retired between the listings is in neither.
+  const newest = await readNotes(bucket, await bucket.list(CLUSTER_PREFIX), collection.shard)
+  for (const { object, content } of newest) {
+    if (due.some(({ note }) => note.key === object.key)) continue
+    for (const shard of content.shards) livingShards.add(shard)
+  }
   // The search for objects begins again when another retirement has become final.
   const isSameSearch = due.every(({ note }) => collection.progress?.notes.includes(note.key))
   const progress = isSameSearch ? collection.progress : null
