@@ -51,8 +51,11 @@ export abstract class MetastoreCalls extends MetastoreWrites {
    * wait for your writes in flight. On a node without a replica, each read goes to the leader.
    *
    * Use the result only for these partitions, and for one request: it does not hold after this node
-   * has lost its replica. If the confirmation fails, the result asks for linearizable reads.
+   * has lost its replica. If the confirmation of a replica fails, the result asks for linearizable
+   * reads. Where a node has replicas of only some shards, make one barrier for each shard.
+   * Otherwise the reads of the shards that it follows ask the leader too.
    * @param options apply to this call, and are not part of its result
+   * @throws UNAVAILABLE when this node has no replica of a shard, and does not reach its leader
    */
   async readBarrier(
     partitions: readonly TopicPartition[],

@@ -7,6 +7,7 @@ import { MetastoreError } from '../../codec/errors.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { Queue } from '../base/queue.ts'
 import { waitUntil } from '../base/waits.ts'
+import { HANDICAP } from '../health/health.ts'
 import { UNCONFIRMED } from '../shard/read-route.ts'
 import type { ClusterContext } from './context.ts'
 import type { LeaderClient } from './leader-client.ts'
@@ -63,7 +64,7 @@ export class ConfirmedReads {
 
   /** ReadSite.confirm(). It fails at once where the leader would serve the read sooner. */
   confirm(shard: number, isOptional: boolean): Promise<number> {
-    if (!this.#isWorthAsking(shard)) return FAILED
+    if (!this.#isWorthAsking(shard, isOptional)) return FAILED
     const confirmation = this.#ask(shard)
     if (!isOptional) return confirmation.outcome
     // A slow shard is asked all the same, to learn when it is fast again.
@@ -88,10 +89,11 @@ export class ConfirmedReads {
     clock.clear(this.#timer)
   }
 
-  #isWorthAsking(shard: number): boolean {
+  #isWorthAsking(shard: number, isOptional: boolean): boolean {
     const { node, health, shards } = this.#context
     if (shards[shard].isLeading) return true
     if (!node.isMember(shard) || node.leader(shard) === 0 || health.isStuck) return false
+    if (isOptional && health.handicap >= HANDICAP.bucket) return false
     // A node that was removed may not know it, and still ask the leader of an old term in vain.
     return node.term(shard) >= this.#clients[shard].leader.term
   }

@@ -143,6 +143,7 @@ export class LeaderClient {
   returned = 0
   /** ReadRoute.forwardAheadOf(). While it returns false, the write waits. */
   forwardReadsAheadOf: (write: Uint8Array) => boolean = () => true
+  #isBehindReads = false
   readonly #waiting = new WaitingCalls()
   /** How many reads and operations are not done. */
   #callsUnderWay = 0
@@ -167,7 +168,7 @@ export class LeaderClient {
     this.#forwarded = new WritesUnderWay(context.readOrder ?? 'shard')
     this.#afterCalls = afterCalls
     this.reads = new ForwardedReads(local.number, context.transport)
-    this.#queue = new WriteQueue(local.number)
+    this.#queue = new WriteQueue(local.number, context.readOrder ?? 'shard')
     this.#stream = newStream(0, 0, context.allowsPassing ? FIRST_PASSING_STREAM : 0)
   }
 
@@ -271,9 +272,11 @@ export class LeaderClient {
 
   /** Sends the reads that go before a write (invariant 5). @returns whether it may follow now */
   #prepareFor({ number, bytes }: PendingWrite): boolean {
+    this.#isBehindReads = false
     if (!this.#canSendWrites()) return false
     this.#waiting.beginReadsBefore(number)
-    return this.forwardReadsAheadOf(bytes)
+    this.#isBehindReads = !this.forwardReadsAheadOf(bytes)
+    return !this.#isBehindReads
   }
 
   /** Whether a write may be sent now, in #stream (invariant 2). Begins a new stream if need be. */
@@ -353,7 +356,7 @@ export class LeaderClient {
     write.dueMs ||= this.#dueMs
     // It waits behind others, which are sent when there is room.
     if (this.#fullness !== undefined) return
-    this.#search.search()
+    if (!this.#isBehindReads) this.#search.search()
     this.#sendWaiting()
   }
 
@@ -469,10 +472,11 @@ export class LeaderClient {
 
   /**
    * Whether a write of this node that has no outcome yet may change the result of a read. It is
-   * true for any write that waits here, or that this node's own shard has.
+   * true for any write that this node's own shard has.
    */
   mayChange<N extends ReadName>(name: N, args: ArgumentsOf<N>): boolean {
-    if (this.#queue.next !== undefined || this.#underWay > this.#forwarded.count) return true
+    if (this.#underWay > this.#forwarded.count) return true
+    if (this.#queue.writes.mayChange(name, args)) return true
     return this.#forwarded.mayChange(name, args)
   }
 
@@ -519,6 +523,11 @@ export class LeaderClient {
   /** Whether a call waits for a leader. */
   get #isAwaited(): boolean {
     return this.#queue.next !== undefined || !this.#waiting.isEmpty
+  }
+
+  /** Reads have begun for which a write may have waited (forwardReadsAheadOf). */
+  resumeWrites(): void {
+    if (this.#isBehindReads) this.#sendWaiting()
   }
 
   /** Sends all calls that may be sent now. */

@@ -33,8 +33,7 @@ export class MemberReads implements ReadSite {
     this.#local = local
     this.#members = members
     this.#client = members.clients[local.number]
-    this.#client.forwardReadsAheadOf = write =>
-      this.route.forwardAheadOf(write, Math.max(0, READS_AHEAD_MAX - members.readsAhead))
+    this.#client.forwardReadsAheadOf = write => this.#forwardAheadOf(write)
     const { workerRoute } = local.reads
     local.reads.workerRoute = (name, args, sequence, consistency = 'linearizable', limits) => {
       const ask = (): Promise<ResultOf<typeof name>> =>
@@ -63,7 +62,27 @@ export class MemberReads implements ReadSite {
   }
 
   search<N extends ReadName>(read: RoutedRead<N>): ResultOf<N> | Promise<ResultOf<N>> {
-    return this.#local.here.read(read.name, read.args, undefined, read.consistency, read.limits)
+    const { name, args, consistency, limits } = read
+    const outcome = this.#local.here.read(name, args, undefined, consistency, limits)
+    if (consistency !== 'leader' || this.#local.isLeading || !(outcome instanceof Promise))
+      return outcome
+    // The caller has asked for the leader, which may reach the bucket while this node does not.
+    return outcome.catch(error => (isTransient(error) ? this.forward(read, true) : outcome))
+  }
+
+  onBegun(): void {
+    this.#client.resumeWrites()
+  }
+
+  #forwardAheadOf(write: Uint8Array): boolean {
+    const members = this.#members
+    const outcomes = this.route.forwardAheadOf(write, READS_AHEAD_MAX - members.readsAhead)
+    if (outcomes === undefined) return false
+    for (const outcome of outcomes) {
+      members.readsAhead++
+      void Promise.allSettled([outcome]).then(() => members.readsAhead--)
+    }
+    return true
   }
 
   /**
@@ -90,15 +109,10 @@ export class MemberReads implements ReadSite {
 
   async forward<N extends ReadName>(read: RoutedRead<N>, isFirst: boolean): Promise<ResultOf<N>> {
     const members = this.#members
-    if (isFirst) members.readsAhead++
-    try {
-      const answer = await (read.consistency === 'stale'
-        ? members.readReplica(this.#local.number, encode(read), read.limits)
-        : this.#askLeader(read, isFirst))
-      return decodeRead(read.name, new ByteReader(answer, 'answer of a member'))
-    } finally {
-      if (isFirst) members.readsAhead--
-    }
+    const answer = await (read.consistency === 'stale'
+      ? members.readReplica(this.#local.number, encode(read), read.limits)
+      : this.#askLeader(read, isFirst))
+    return decodeRead(read.name, new ByteReader(answer, 'answer of a member'))
   }
 
   /**

@@ -1,7 +1,8 @@
 /** The writes to one shard that wait for its leader, in the order in which they were called. */
 import { Queue } from '../base/queue.ts'
 import { admitWaiting } from '../shard/overloaded.ts'
-import type { Call } from '../threads/calls.ts'
+import { type ReadOrder, WritesUnderWay } from '../shard/writes-under-way.ts'
+import { Call } from '../threads/calls.ts'
 
 /** A write, from its call to its outcome, however often it is sent. */
 export interface PendingWrite {
@@ -24,13 +25,18 @@ export interface PendingWrite {
 }
 
 export class WriteQueue {
+  /** Tells which reads the waiting writes may change. */
+  readonly writes: WritesUnderWay
+  /** A write's own call keeps its changes for the shard or stream that it is sent to. */
+  readonly #standIns = new Map<PendingWrite, Call>()
   readonly #shard: number
   /** Writes that a leader did not take. All of them were called before those in #waiting. */
   #returned: PendingWrite[] = []
   readonly #waiting = new Queue<PendingWrite>()
   #waitingBytes = 0
 
-  constructor(shard: number) {
+  constructor(shard: number, readOrder: ReadOrder) {
+    this.writes = new WritesUnderWay(readOrder)
     this.#shard = shard
   }
 
@@ -44,12 +50,14 @@ export class WriteQueue {
     admitWaiting(this.#shard, this.#waiting.length, this.#waitingBytes, isPatient)
     this.#waitingBytes += write.bytes.length
     this.#waiting.push(write)
+    this.#count(write)
   }
 
   /** Puts back a write that was sent. Later writes may have come back before it. */
   putBack(write: PendingWrite): void {
     const before = this.#returned.findLastIndex(({ number }) => number < write.number)
     this.#returned.splice(before + 1, 0, write)
+    this.#count(write)
   }
 
   /** Takes out the writes for which `isOver` returns true. */
@@ -59,6 +67,7 @@ export class WriteQueue {
     const isRemoved = (write: PendingWrite): boolean => {
       if (!isOver(write)) return false
       removed.push(write)
+      this.#discount(write)
       return true
     }
     this.#returned = this.#returned.filter(write => !isRemoved(write))
@@ -72,7 +81,22 @@ export class WriteQueue {
 
   /** Removes `next`. */
   shift(): void {
+    if (this.next !== undefined) this.#discount(this.next)
     if (this.#returned.length > 0) this.#returned.shift()
     else this.#waitingBytes -= this.#waiting.shift()?.bytes.length ?? 0
   }
+
+  #count(write: PendingWrite): void {
+    const standIn = new Call(nothing, nothing, nothing, true)
+    this.#standIns.set(write, standIn)
+    this.writes.add(standIn, write.bytes)
+  }
+
+  #discount(write: PendingWrite): void {
+    const standIn = this.#standIns.get(write)
+    if (standIn !== undefined) this.writes.remove(standIn)
+    this.#standIns.delete(write)
+  }
 }
+
+function nothing(): void {}

@@ -20,6 +20,7 @@ import { type UnconfirmedRead, UnconfirmedReads } from './unconfirmed-reads.ts'
 
 /** The outcome of a failed confirmation. Any other is the term in which this node leads, or 0. */
 export const UNCONFIRMED = -1
+const NONE: readonly never[] = []
 
 /** A shard of a cluster, as one thread reaches it. */
 export interface ReadSite {
@@ -40,6 +41,8 @@ export interface ReadSite {
   search<N extends ReadName>(read: RoutedRead<N>): ResultOf<N> | Promise<ResultOf<N>>
   /** @param isFirst no earlier write can change the read, so it may go ahead of all that wait */
   forward<N extends ReadName>(read: RoutedRead<N>, isFirst: boolean): Promise<ResultOf<N>>
+  /** The reads of a confirmation have begun, so that no write has to wait for them any more. */
+  onBegun?(): void
 }
 
 export class ReadRoute {
@@ -63,13 +66,19 @@ export class ReadRoute {
 
   /**
    * Forwards the reads that a write could change. Call it just before the write is sent.
-   * @returns false if there may be more than `countMax`: then none is forwarded
+   * @returns their outcomes; undefined if there are more than `countMax`: then none is forwarded
    */
-  forwardAheadOf(write: Uint8Array, countMax: number = Number.POSITIVE_INFINITY): boolean {
-    if (this.#waiting.size === 0) return true
+  forwardAheadOf(
+    write: Uint8Array,
+    countMax: number = Number.POSITIVE_INFINITY,
+  ): readonly Promise<unknown>[] | undefined {
+    if (this.#waiting.size === 0) return NONE
     const changed = UnconfirmedReads.takeChangedBy(this.#waiting.values(), write, countMax)
-    for (const { read, resolve } of changed ?? []) resolve(this.#site.forward(read, true))
-    return changed !== undefined
+    return changed?.map(({ read, resolve }) => {
+      const outcome = this.#site.forward(read, true)
+      resolve(outcome)
+      return outcome
+    })
   }
 
   #search<N extends ReadName>(read: RoutedRead<N>): ResultOf<N> | Promise<ResultOf<N>> {
@@ -101,6 +110,7 @@ export class ReadRoute {
     const settle = (outcomeOf: (read: RoutedRead) => unknown): void => {
       this.#waiting.delete(confirmation)
       for (const { read, resolve } of reads.rest()) resolve(outcomeOf(read))
+      this.#site.onBegun?.()
     }
     confirmation.then(
       led =>

@@ -27,7 +27,7 @@ export class UnconfirmedReads {
     return this.#indexed === 0 ? this.#all : this.#all.filter(({ isTaken }) => !isTaken)
   }
 
-  /** Takes out the reads that a write could change. Undefined: there may be over `countMax`. */
+  /** Takes out the reads that a write could change. Undefined: there are more than `countMax`. */
   static takeChangedBy(
     groups: Iterable<UnconfirmedReads>,
     write: Uint8Array,
@@ -37,23 +37,19 @@ export class UnconfirmedReads {
     const changesAll = changes.some(change => kindOfChange(change) >= CHANGE.removal)
     const subjects = [CHANGE.everything, ...changes.map(subjectOfChange)]
     const lists: UnconfirmedRead[][] = []
-    let count = 0
+    const taken = new Set<UnconfirmedRead>()
     for (const group of groups) {
       const index = group.#index()
       for (const subject of changesAll ? index.keys() : subjects) {
         const list = index.get(subject)
         if (list === undefined) continue
-        count += list.length
-        if (count > countMax) return undefined
+        for (const one of list) if (!one.isTaken && taken.add(one).size > countMax) return undefined
         lists.push(list)
       }
     }
-    const taken: UnconfirmedRead[] = []
-    for (const one of lists.flatMap(list => list.splice(0))) {
-      if (!one.isTaken) taken.push(one)
-      one.isTaken = true
-    }
-    return taken
+    for (const list of lists) list.length = 0
+    for (const one of taken) one.isTaken = true
+    return [...taken]
   }
 
   #index(): Map<number, UnconfirmedRead[]> {

@@ -71,7 +71,8 @@ function nodeOf(term?: number) {
     node,
     members,
     counts,
-    read: async () => (await shard.read('listPartitions', new Uint8Array(16)))[0],
+    read: async (consistency?: 'leader') =>
+      (await shard.read('listPartitions', new Uint8Array(16), undefined, consistency))[0],
     /** Answers this question and the next, if one follows. */
     async confirm(index: number | Promise<number> = 0) {
       for (let i = 0; i < 2; i++) {
@@ -140,6 +141,14 @@ test('a follower searches when it has the confirmed entry, and else asks the lea
   const unconfirmed = one.read()
   await one.confirm(Promise.reject(new MetastoreError('UNAVAILABLE', 'no quorum')))
   assert.equal(await unconfirmed, AT_OTHER_NODE)
+})
+
+test("a 'leader' read does not depend on a follower's access to the bucket", async () => {
+  using one = nodeOf()
+  one.local.here.read = () => Promise.reject(new MetastoreError('UNAVAILABLE', 'no bucket'))
+  const read = one.read('leader')
+  await one.confirm()
+  assert.equal(await read, AT_OTHER_NODE)
 })
 
 test("the leader's answer is void if a write has come back meanwhile", async () => {

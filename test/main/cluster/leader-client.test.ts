@@ -508,8 +508,9 @@ test('a write that its caller gives up is not sent, also after a leader has refu
 })
 
 test('a write whose time ends while late ones are taken out of the queue is not lost', () => {
-  const queue = new WriteQueue(SHARD)
-  for (const number of [1, 2]) queue.putBack({ number } as PendingWrite)
+  const queue = new WriteQueue(SHARD, 'shard')
+  for (const number of [1, 2])
+    queue.putBack({ number, bytes: Uint8Array.of(number) } as PendingWrite)
   // The first is late. The second would be, if it was looked at again.
   const looks = [0, 0, 0]
   const removed = queue.remove(({ number }) => ++looks[number] >= number)

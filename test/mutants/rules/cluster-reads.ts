@@ -58,8 +58,8 @@ export const CLUSTER_READ_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a follower forwards a read ahead of a write that could change it',
     file: 'src/main/cluster/leader-client.ts',
-    find: 'return this.forwardReadsAheadOf(bytes)',
-    replacement: 'return true',
+    find: '!this.forwardReadsAheadOf(bytes)',
+    replacement: 'false',
     test: [COUNTS, 'a follower forwards only'],
   },
   {

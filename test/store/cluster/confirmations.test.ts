@@ -87,9 +87,12 @@ test('a follower forwards only the reads that it has to', async t => {
   // More reads than a connection takes: the write waits for their confirmation instead.
   forwarded.resetCalls()
   const reads = Array.from({ length: 3000 }, () => rows.get(TP, 'a'))
-  await rows.delete(TP, 'a')
+  const deleted = rows.delete(TP, 'a')
+  const unrelated = Array.from({ length: 2000 }, () => rows.get({ ...TP, partition: 1 }, 'a'))
+  const [, after] = await Promise.all([deleted, rows.get(TP, 'a'), ...unrelated])
+  assert.equal(after, undefined)
   assert.deepEqual(new Set((await Promise.all(reads)).map(text)), new Set(['2']))
-  assert.equal(forwarded.callCount(), 0)
+  assert.equal(forwarded.callCount(), 1, 'only the read that follows the write')
 
   const last = outcomeOf(rows.get(TP, 'a'))
   await cluster.close(2)
