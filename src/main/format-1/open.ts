@@ -2,7 +2,7 @@
  * What open(), restore() and ReadReplica.open() do when they meet data format 1, that of version
  * 0.1.0 (docs/run/upgrade.md). This folder is loaded only then.
  */
-import { committedKey } from '../../codec/bucket/bucket-layout.ts'
+import { tailPrefix } from '../../codec/bucket/bucket-layout.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { Slots } from '../base/slots.ts'
 import type { DataDir } from '../bootstrap/data-dir.ts'
@@ -67,8 +67,8 @@ export function neededFor({
 }
 
 /**
- * For a read replica of a cluster that may still run version 0.1.0: each look at a shard's pointer
- * first copies what is new, until the cluster is migrated.
+ * For a read replica of a cluster that may still run version 0.1.0: each listing of a shard's tail,
+ * with which a refresh begins, first copies what is new, until the cluster is migrated.
  */
 async function following(
   io: IoRunner,
@@ -77,7 +77,7 @@ async function following(
 ): Promise<IoRunner> {
   const view = withOldClusters(io)
   const { shards } = await readCluster(view, clusterId, 'clusterId')
-  const numbers = new Map(shards.map((shard, number) => [committedKey(shard), number]))
+  const numbers = new Map(shards.map((shard, number) => [tailPrefix(shard), number]))
   const options = { from: io, to: io, logger, needs: { tables: true, tail: true } }
   let isOld = true
   // One shard at a time, so that one table is in memory.
@@ -87,7 +87,7 @@ async function following(
     if (isOld) await ShardCopy.run(options, shards[number], number)
   }
   return intercepted(view, task => {
-    const number = isOld && task.type === 'read' ? numbers.get(task.key) : undefined
+    const number = isOld && task.type === 'keys' ? numbers.get(task.prefix) : undefined
     if (number === undefined) return undefined
     return copies.run(() => copy(number)).then(() => io.run(task))
   })
