@@ -131,7 +131,7 @@ test("the rules' reads of logs and objects have the priority of upkeep", TIMEOUT
 test('the first pass of merge reads a level log once, not for each size', TIMEOUT, async () => {
   await using scene = await Scene.open()
   const topic = await scene.topic()
-  await append(scene, topic, 0, 5000)
+  await append(scene, topic, 0, 15_000)
   const blocksOf = async (work: () => Promise<unknown>): Promise<number> => {
     const before = (await scene.store.status()).storage
     await work()
