@@ -196,13 +196,23 @@ class History {
     ]
   }
 
-  /** Whether the extent has one version, and no table has a delete at or behind it. */
+  /**
+   * Whether the extent has one version, and no table has a delete at or behind it. The row that a
+   * search meets in each newer table must have one version too, or it leaves the lookup to a scan.
+   */
   isPlain({ place }: Log, { baseOffset }: LocatedExtent): boolean {
     const prefix = keys.extentPrefix(place.tp)
     const rows = this.tables.flatMap(({ versions }) =>
       versions.filter(({ key }) => hasPrefix(key, prefix) && keyNumber(key) >= baseOffset),
     )
+    const met = this.tables.map(({ versions }) =>
+      versions
+        .filter(({ key }) => hasPrefix(key, prefix) && keyNumber(key) <= baseOffset)
+        .slice(-2),
+    )
+    const holder = met.findIndex(last => last.some(({ key }) => keyNumber(key) === baseOffset))
     return (
+      !met.slice(0, holder).some(([one, next]) => isSameKey(one, next)) &&
       !rows.some(row => row.isDelete) &&
       rows.filter(({ key }) => keyNumber(key) === baseOffset).length === 1
     )
