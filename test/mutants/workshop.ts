@@ -14,6 +14,8 @@ import { transform } from 'esbuild'
 import { type Change, mutated } from './mutant.ts'
 
 const SOURCES = ['src', 'broker/src']
+/** The parts of .build that are copied. Other tasks leave runtimes, data and sockets beside them. */
+const COPIED = ['test', 'bench', 'examples', 'broker', 'node_modules']
 /** A mutant that fills memory instead of looping is ended by this limit. */
 const HEAP_MIB_MAX = 1024
 
@@ -50,9 +52,10 @@ export class Workshop {
     process.once('exit', () => workshop.#remove())
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
     const build = join(root, '.build')
-    const omitted = [...SOURCES, 'cache'].map(folder => join(build, folder))
+    const omitted = SOURCES.map(folder => join(build, folder))
     const filter = (path: string): boolean => !omitted.includes(path) && !path.endsWith('.map')
-    fs.cpSync(build, workshop.folder, { recursive: true, verbatimSymlinks: true, filter })
+    const options = { recursive: true, verbatimSymlinks: true, filter }
+    for (const part of COPIED) fs.cpSync(join(build, part), join(workshop.folder, part), options)
     const files = SOURCES.flatMap(folder =>
       fs
         .readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
