@@ -7,6 +7,7 @@ import { TURNS } from '../base/turns.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import { Connection, type ConnectionOptions, type Origin } from './connection.ts'
 import { checkDirectReads } from './direct-check.ts'
+import { Handshakes } from './handshakes.ts'
 import { ANONYMOUS, type Identity } from './identity.ts'
 import { type PaceOptions, PaceWatch } from './pace.ts'
 import { LoginError, Stranger } from './stranger.ts'
@@ -15,12 +16,15 @@ import { LoginError, Stranger } from './stranger.ts'
 const CLOSE_MS = 500
 /** A client has so long for TLS and its login together. */
 const LOGIN_MS = 10_000
+/** Connections that the system keeps until they are accepted. Linux allows so many by default. */
+const BACKLOG = 4096
 
 export interface ListenerOptions
   extends Omit<ConnectionOptions, 'onClose' | 'onError'>,
     PaceOptions {
   /** With the strangers. A further connection replaces a stranger, or else is closed at once. */
   readonly connectionsMax: number
+  /** Without those whose TLS handshake has not begun, which take little memory. */
   readonly strangersMax: number
   /** @param client undefined: no connection could be accepted */
   onError(error: unknown, client: { readonly remoteAddress: string } | undefined): void
@@ -35,6 +39,8 @@ export interface Admitted extends Identity {
 
 /** Finds out who the clients of a port are. */
 export interface Guard {
+  /** identify() begins with a TLS handshake. */
+  readonly hasTls?: boolean
   /** @throws LoginError, ProtocolError; anything when the connection has ended */
   identify(stranger: Stranger): Promise<Admitted>
   onFailure(error: LoginError, client: string): void
@@ -55,6 +61,9 @@ export class Listener {
   readonly #closed: Promise<void>[] = []
   readonly #connections = new Map<Connection, Identity>()
   readonly #strangers = new Set<Stranger>()
+  /** The strangers whose TLS handshake has not begun. */
+  readonly #beforeHandshake = new Set<Stranger>()
+  readonly #handshakes = new Handshakes()
   readonly #paces: PaceWatch
   /** Set by close(). */
   #onLastClosed: (() => void) | undefined
@@ -69,7 +78,7 @@ export class Listener {
     await checkDirectReads('plain')
     if (port.guard !== undefined) await checkDirectReads('tls')
     const server = createServer({ pauseOnConnect: true }, socket => this.#accept(socket, port))
-    await once(server.listen(port.port, port.host), 'listening')
+    await once(server.listen(port.port, port.host, BACKLOG), 'listening')
     // For example when the process has no file descriptors left.
     server.on('error', error => this.#options.onError(error, undefined))
     this.#servers.push(server)
@@ -89,22 +98,43 @@ export class Listener {
       socket.destroy()
       return
     }
-    const { connectionsMax, strangersMax } = this.#options
-    const isCrowded = guard !== undefined && this.#strangers.size >= strangersMax
-    if ((isCrowded || this.connections >= connectionsMax) && !this.#dropStranger()) {
+    const hasRoom =
+      (guard === undefined || guard.hasTls || this.#makeRoomToLogIn()) &&
+      (this.connections < this.#options.connectionsMax || this.#dropStranger(this.#strangers))
+    if (!hasRoom) {
       guard?.onFailure(crowded(), remoteAddress)
       socket.destroy()
     } else if (guard !== undefined) void this.#admit(socket, remoteAddress, guard)
     else this.#add(socket, { listener: name, principal: ANONYMOUS, remoteAddress })
   }
 
+  /** Keeps `strangersMax`, before a further stranger counts. @returns false: there is no room */
+  #makeRoomToLogIn(): boolean {
+    const before = this.#beforeHandshake
+    if (this.#strangers.size - before.size < this.#options.strangersMax) return true
+    return this.#dropStranger([...this.#strangers].filter(one => !before.has(one)))
+  }
+
   /** Silent strangers must not lock others out. Those being served stay, so some finish. */
-  #dropStranger(): boolean {
+  #dropStranger(among: Iterable<Stranger>): boolean {
     const sinceOf = (one?: Stranger): number => one?.waitsSince ?? Number.POSITIVE_INFINITY
     let slowest: Stranger | undefined
-    for (const one of this.#strangers) if (sinceOf(one) < sinceOf(slowest)) slowest = one
-    slowest?.refuse(crowded())
-    return slowest !== undefined && this.#strangers.delete(slowest)
+    for (const one of among) if (sinceOf(one) < sinceOf(slowest)) slowest = one
+    if (slowest === undefined) return false
+    slowest.refuse(crowded())
+    this.#beforeHandshake.delete(slowest)
+    return this.#strangers.delete(slowest)
+  }
+
+  /** @throws LoginError; AbortError when the connection ends */
+  async #awaitHandshake(stranger: Stranger): Promise<void> {
+    this.#beforeHandshake.add(stranger)
+    try {
+      await this.#handshakes.admit(stranger)
+      if (!this.#makeRoomToLogIn()) throw crowded()
+    } finally {
+      this.#beforeHandshake.delete(stranger)
+    }
   }
 
   async #admit(socket: Socket, remoteAddress: string, guard: Guard): Promise<void> {
@@ -113,6 +143,7 @@ export class Listener {
     )
     this.#strangers.add(stranger)
     try {
+      if (guard.hasTls) await this.#awaitHandshake(stranger)
       const identity = await guard.identify(stranger)
       if (stranger.isClosed || identity.isRevoked?.()) stranger.close()
       else this.#add(stranger.admit(), { ...identity, remoteAddress })

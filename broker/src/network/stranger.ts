@@ -2,7 +2,8 @@
  * A connection whose client has not proved yet who it is, by TLS or by a login.
  *
  * Invariants
- *  1. It is closed when its time is over, whatever it does meanwhile.
+ *  1. It is closed when its time is over, whatever it does meanwhile. Only its wait in the
+ *     broker's queue of handshakes does not count.
  *  2. It is read one frame at a time, into memory that no client with a login could wait for.
  *  3. It is reported as failed at most once.
  */
@@ -41,9 +42,13 @@ export class Stranger {
   readonly remoteAddress: string
   /** Since when the broker waits for the client, by clock.monotonicMs(); undefined: it works. */
   waitsSince: number | undefined = clock.monotonicMs()
+  /** Called when its TLS handshake has succeeded. */
+  onSecured: (() => void) | undefined
   #socket: Socket
   readonly #ended = new AbortController()
-  readonly #deadline: Timer
+  readonly #timeoutMs: number
+  #deadline: Timer
+  #endsAt = 0
   #onFailure: ((error: LoginError) => void) | undefined
 
   /** @param accepted has not read yet */
@@ -56,12 +61,27 @@ export class Stranger {
     this.remoteAddress = remoteAddress
     this.#socket = accepted.setNoDelay(true)
     this.#onFailure = onFailure
-    this.#deadline = clock.setTimeout(() => {
-      this.refuse(
-        new LoginError('timeout', `the client has not authenticated within ${timeoutMs} ms`),
-      )
-    }, timeoutMs)
+    this.#timeoutMs = timeoutMs
+    this.#deadline = this.#endAfter(timeoutMs)
     this.#watch(accepted)
+  }
+
+  #endAfter(leftMs: number): Timer {
+    this.#endsAt = clock.monotonicMs() + leftMs
+    const message = `the client has not authenticated within ${this.#timeoutMs} ms`
+    return clock.setTimeout(() => this.refuse(new LoginError('timeout', message)), leftMs)
+  }
+
+  /** Stops the client's time, and keeps its place, while it waits for the broker. */
+  async whileQueued(queued: Promise<void>): Promise<void> {
+    const { waitsSince } = this
+    const leftMs = Math.max(1, this.#endsAt - clock.monotonicMs())
+    clock.clear(this.#deadline)
+    this.waitsSince = undefined
+    await queued
+    this.signal.throwIfAborted()
+    this.waitsSince = waitsSince
+    this.#deadline = this.#endAfter(leftMs)
   }
 
   #watch(socket: Socket): void {
@@ -92,6 +112,7 @@ export class Stranger {
   secure(socket: Socket): void {
     this.#socket = socket
     this.#watch(socket)
+    this.onSecured?.()
   }
 
   /** The next frame, without its size. @throws LoginError; AbortError when the connection ends */

@@ -56,6 +56,10 @@ export class ListenerGuard implements Guard {
     if (tls !== undefined) report(tls, broker, listener)
   }
 
+  get hasTls(): boolean {
+    return this.#tls !== undefined
+  }
+
   async identify(stranger: Stranger): Promise<Admitted> {
     const { name: listener, sasl: mechanisms } = this.#listener
     const certificate = await this.#tls?.secure(stranger)
