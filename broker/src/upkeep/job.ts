@@ -2,7 +2,8 @@
 import { setMaxListeners } from 'node:events'
 import type { NewObject } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
-import { type JoinedRange, joinRanges, type Wanted } from '../log/read/joined-ranges.ts'
+import { inTurns } from '../base/in-slices.ts'
+import { bridging, type JoinedRange, type Wanted } from '../log/read/joined-ranges.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import { adopt, release } from '../memory/buffer-pool.ts'
@@ -14,6 +15,10 @@ import { layOut, type WrittenExtent } from './rewritten-objects.ts'
 export const TURN_EXTENTS_MAX = 1000
 const GETS_AT_ONCE = 8
 const PUTS_AT_ONCE = 2
+/** To save GETs, a job reads up to so many times the bytes that it needs. */
+const READ_RATIO = 6
+/** After so many failed GETs the bucket counts as failing, and not only some of its objects. */
+const FAILURES_MAX = 8
 /** The most ids that the metastore gives in one call. */
 const IDS_MAX = 10_000
 /** A GET of which a greater share lies between the wanted ranges is not kept whole. */
@@ -46,9 +51,13 @@ export class Job {
   /**
    * Reads ranges of objects, with one GET for those that lie near each other. Consumers read first.
    * The bytes are not checked. They are valid until the job ends, and may share their buffers.
-   * @returns the bytes in the order of the ranges; undefined for an object that is gone
+   * @param failures gets the errors of a few GETs by object id, and the others go on
+   * @returns the bytes in the order of the ranges; undefined for an object that is gone, or failed
    */
-  async read(ranges: readonly ObjectRange[]): Promise<(Buffer | undefined)[]> {
+  async read(
+    ranges: readonly ObjectRange[],
+    failures?: Map<string, unknown>,
+  ): Promise<(Buffer | undefined)[]> {
     if (ranges.length === 0) return []
     if (!this.#hasRead)
       this.#broker.logger.debug({ rule: this.#rule }, 'background maintenance begins a job')
@@ -57,10 +66,17 @@ export class Job {
       sizeBytes === 0 ? Buffer.alloc(0) : undefined,
     )
     const wanted = ranges.map((extent, rank) => ({ extent, rank }))
-    const gets = joinRanges(wanted.filter(({ extent }) => extent.sizeBytes > 0))
+    const filled = wanted.filter(({ extent }) => extent.sizeBytes > 0)
+    const gets = await inTurns(bridging(filled, READ_RATIO))
     const largest = gets.reduce((most, { sizeBytes }) => Math.max(most, sizeBytes), 1)
     const atOnce = Math.max(1, Math.min(GETS_AT_ONCE, Math.floor(this.bytesMax / largest)))
-    await mapConcurrent(gets, atOnce, get => this.#get(get, found))
+    let failed = 0
+    await mapConcurrent(gets, atOnce, get =>
+      this.#get(get, found).catch(error => {
+        if (failures === undefined || this.signal.aborted || ++failed > FAILURES_MAX) throw error
+        failures.set(get.objectId, error)
+      }),
+    )
     return found
   }
 
@@ -159,7 +175,7 @@ function bytesOf(pieces: readonly Uint8Array[]): number {
 }
 
 /** The same bytes in one new buffer. */
-function copiesOf(parts: readonly Buffer[]): Buffer[] {
+export function copiesOf(parts: readonly Buffer[]): Buffer[] {
   const all = Buffer.allocUnsafeSlow(bytesOf(parts))
   let end = 0
   return parts.map(part => {

@@ -4,12 +4,15 @@
  * cuts deleted records off the first extent of a log.
  */
 import type { LevelingInfo, OffsetRange } from 'waymark'
-import { mapConcurrent } from 'waymark/internal'
+import { mapConcurrent, nextTurn } from 'waymark/internal'
+import { inTurns } from '../base/in-slices.ts'
+import { sorting } from '../base/sorting.ts'
+import { inParts } from '../base/write-room.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
 import { Levelled } from './levelled.ts'
-import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
+import { inLayoutOrder, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { AS_UPKEEP } from './read-options.ts'
 import { epochsOf, Rewrite, unlessGone } from './rewrite.ts'
@@ -23,7 +26,10 @@ export const SMALL_EXTENT_BYTES: number = 512 * KIB
 const SIZES: readonly number[] = [SMALL_EXTENT_BYTES, 64 * KIB, 4 * KIB]
 /** A fetch reads whole extents, so large ones in many partitions would overrun the read cache. */
 const RANGE_BYTES_MAX = 1024 * KIB
+/** One call asks about so many partitions. */
 const PARTITIONS_AT_ONCE = 256
+/** The ranges of so many partitions may share a job. */
+const LEVELLED_TOGETHER = 8192
 
 type Range = LevelingInfo['ranges'][number] & {
   readonly log: Levelled
@@ -44,35 +50,63 @@ export class Merge implements Rule {
   }
 
   async run(pass: Pass): Promise<void> {
-    const all = await pass.partitions()
+    const all = await inTurns(sorting(await pass.partitions(), inLayoutOrder))
     for (const shard of this.#broker.leadership.shards) {
       const own = all.filter(partition => partition.shard === shard)
-      for (let at = 0; at < own.length; at += PARTITIONS_AT_ONCE) {
-        await pass.attempt(() => this.#level(pass, own.slice(at, at + PARTITIONS_AT_ONCE)))
+      for (const some of inParts(own, LEVELLED_TOGETHER, () => 1)) {
+        await pass.attempt(() => this.#level(pass, some))
       }
     }
   }
 
-  /** @param partitions of one shard */
+  /** @param partitions of one shard, in the order of the layout */
   async #level(pass: Pass, partitions: readonly LedPartition[]): Promise<void> {
-    const logs = await this.#levelledOf(pass, await this.#trimming.trim(pass, partitions))
-    for (const minExtentBytes of SIZES) {
-      const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
-        return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
+    const slices: Levelled[][] = []
+    for (const some of inParts(partitions, PARTITIONS_AT_ONCE, () => 1)) {
+      await pass.attempt(async () => {
+        slices.push(await this.#levelledOf(pass, await this.#trimming.trim(pass, some)))
       })
-      const infos = await this.#broker.store.getLevelingInfo(specs, AS_UPKEEP)
-      const ranges = infos.flatMap((info, i) => {
-        const runs = unlessGone(info)?.ranges ?? []
-        logs[i].skipTo(runs.at(0)?.baseOffset)
-        return runs.map((one, nth) => ({ ...one, log: logs[i], nth }))
-      })
-      // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
-      ranges.sort((a, b) => a.nth - b.nth)
-      for (const some of jobsOf(ranges, pass, range => range)) {
-        await this.#join(pass, some, minExtentBytes)
+    }
+    for (const sizeBytes of SIZES) {
+      // Quiet partitions have few ranges, which share their GETs only in a full job.
+      let found: Range[] = []
+      for (const logs of slices) {
+        found = found.concat(await this.#rangesIn(logs, sizeBytes))
+        const isLast = logs === slices.at(-1)
+        if (!isLast && jobsOf(found, pass, range => range).length < 2) continue
+        await this.#joinAll(pass, found.splice(0), sizeBytes)
       }
     }
-    await mapConcurrent(logs, pass.lanes, log => log.write(this.#broker.store))
+    if (pass.isOver) return
+    await mapConcurrent(slices.flat(), pass.lanes, log => log.write(this.#broker.store))
+  }
+
+  /** The runs of extents below this size that together reach it. */
+  async #rangesIn(logs: readonly Levelled[], minExtentBytes: number): Promise<Range[]> {
+    const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
+      return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
+    })
+    const infos = await this.#broker.store.getLevelingInfo(specs, AS_UPKEEP)
+    await nextTurn()
+    return infos.flatMap((info, i) => {
+      const runs = unlessGone(info)?.ranges ?? []
+      logs[i].skipTo(runs.at(0)?.baseOffset)
+      return runs.map((one, nth) => ({ ...one, log: logs[i], nth }))
+    })
+  }
+
+  /** The ranges of a job that fails wait for the next pass. */
+  async #joinAll(pass: Pass, ranges: Range[], sizeBytes: number): Promise<void> {
+    // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
+    ranges.sort((a, b) => a.nth - b.nth)
+    for (const some of jobsOf(ranges, pass, range => range)) {
+      await pass.attempt(() =>
+        this.#join(pass, some, sizeBytes).catch(error => {
+          for (const { log, baseOffset } of some) log.rewrites(baseOffset)
+          throw error
+        }),
+      )
+    }
   }
 
   async #levelledOf(pass: Pass, partitions: readonly LedPartition[]): Promise<Levelled[]> {

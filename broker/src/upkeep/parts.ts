@@ -39,6 +39,12 @@ export function scaled({ upkeep }: Pick<CheckedOptions, 'upkeep'>, ms: number): 
   return (ms * upkeep.intervalMs) / MINUTE_MS
 }
 
+/** The order of partitions in the objects that upkeep writes. Neighbours can share a GET. */
+export function inLayoutOrder(a: TopicPartition, b: TopicPartition): number {
+  if (a.topicId === b.topicId) return a.partition - b.partition
+  return a.topicId < b.topicId ? -1 : 1
+}
+
 /** A partition as the key of a Map. */
 export function keyOf({ topicId, partition }: TopicPartition): string {
   return `${topicId}/${partition}`

@@ -83,7 +83,9 @@ export class Rewrite {
   async commit(movesAll: boolean): Promise<void> {
     const all = this.#groups.flatMap(({ sources }) => sources)
     const missing = all.filter(({ bytes, pieces }) => bytes === undefined && pieces === undefined)
-    for (const [i, bytes] of (await this.#job.read(missing)).entries()) missing[i].bytes = bytes
+    const failures = new Map<string, unknown>()
+    const read = await this.#job.read(missing, failures)
+    for (const [i, bytes] of read.entries()) missing[i].bytes = bytes
     await inTurns(this.#check(all))
     const extents = await inTurns(this.#join(movesAll))
     // Neighbouring partitions stay in the same objects, where one GET reads them.
@@ -91,6 +93,8 @@ export class Rewrite {
     for (const some of inParts(sorted, this.#broker.options.objectBatchesMax, () => EXTENT_WORK)) {
       await this.#replace(some)
     }
+    // The extents of an object that cannot be read stay, and have not held up the others.
+    for (const error of failures.values()) throw error
   }
 
   /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */

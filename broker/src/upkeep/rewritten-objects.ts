@@ -9,7 +9,7 @@
  */
 import type { ListedObject, NewExtent, NewObject } from 'waymark'
 import { encodeFooter } from '../log/upload/object-format.ts'
-import { keyOf } from './parts.ts'
+import { inLayoutOrder, keyOf } from './parts.ts'
 
 const MARK = Buffer.from('WMU\x01', 'latin1')
 /** An extent of this size gets an object of its own, which no neighbour keeps alive. */
@@ -69,7 +69,5 @@ export function layOut(extents: readonly WrittenExtent[]): Body[] {
 }
 
 export function byPartition(a: WrittenExtent, b: WrittenExtent): number {
-  const [one, other] = [a.topicPartition, b.topicPartition]
-  if (one.topicId !== other.topicId) return one.topicId < other.topicId ? -1 : 1
-  return one.partition - other.partition || a.baseOffset - b.baseOffset
+  return inLayoutOrder(a.topicPartition, b.topicPartition) || a.baseOffset - b.baseOffset
 }

@@ -9,7 +9,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
-import { joinRanges } from '../../src/log/read/joined-ranges.ts'
+import { atOnce } from '../../src/base/in-slices.ts'
+import { joining } from '../../src/log/read/joined-ranges.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { newBatch } from '../batches.ts'
 import { append, fetchAll, MIB, offsetsOf, SIZE } from './fetches.ts'
@@ -129,7 +130,7 @@ test('joined ranges cover each extent once, and are in proportion to them', () =
         ends[object] = position + sizeBytes
         return { extent: { objectId: `${object}`, position, sizeBytes }, rank }
       })
-      const ranges = joinRanges(wanted.toReversed())
+      const ranges = atOnce(joining(wanted.toReversed()))
       assert.deepEqual(new Set(ranges.flatMap(({ parts }) => parts)), new Set(wanted))
       for (const [i, { objectId, position, sizeBytes, rank, parts }] of ranges.entries()) {
         let allowedBytes = 0

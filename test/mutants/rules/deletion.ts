@@ -3,6 +3,13 @@ import type { Mutant } from '../mutant.ts'
 
 export const DELETION_MUTANTS: readonly Mutant[] = [
   {
+    rule: "each partition's configs are confirmed before a shared commit",
+    file: 'broker/src/upkeep/compaction/replacements.ts',
+    find: 'one.confirm()',
+    replacement: 'Promise.resolve()',
+    test: ['broker/test/compaction/shared.test.ts', 'a topic that stops being compacted'],
+  },
+  {
     rule: 'the tables of running jobs are spared',
     file: 'src/main/storage/manifest-committer.ts',
     find: 'Math.min(this.#nextTableId, ...this.#jobs)',

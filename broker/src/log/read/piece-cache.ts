@@ -24,6 +24,11 @@ export interface ObjectRange {
   readonly sizeBytes: number
 }
 
+/** A range as the key of a Map. */
+export function keyOfRange({ objectId, position, sizeBytes }: ObjectRange): string {
+  return `${objectId} ${position} ${sizeBytes}`
+}
+
 /** A range that is in memory, or on its way. It holds one extent or several. */
 export interface Piece extends ObjectRange {
   /** The topic that the piece was read for. */

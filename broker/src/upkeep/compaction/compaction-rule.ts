@@ -1,10 +1,22 @@
-/** The rule that compacts: finds the partitions that are due, and takes the dirtiest first. */
+/**
+ * The rule that compacts: finds the partitions that are due. It takes the small ones together, and
+ * then the large ones, the dirtiest first.
+ */
 import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock, mapConcurrent } from 'waymark/internal'
-import { mapInTurns } from '../../base/in-slices.ts'
+import { inTurns, mapInTurns } from '../../base/in-slices.ts'
+import { sorting } from '../../base/sorting.ts'
+import { inParts } from '../../base/write-room.ts'
 import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
-import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
+import {
+  inLayoutOrder,
+  keyOf,
+  type LedPartition,
+  MINUTE_MS,
+  scaled,
+  type UpkeepParts,
+} from '../parts.ts'
 import type { Pass } from '../pass.ts'
 import { AS_UPKEEP } from '../read-options.ts'
 import type { Rule } from '../rule.ts'
@@ -18,6 +30,8 @@ import {
 } from './compaction.ts'
 import { KnownDirt } from './known-dirt.ts'
 import { mayBeDue, type Plan, type Policy, planOf, policyOf } from './plan.ts'
+import { replaceAlone } from './replacements.ts'
+import { type Due, mapBytesOf, SHARED_LOGS_MAX, SharedJob } from './shared-job.ts'
 import type { Obstacle } from './tasks.ts'
 
 const RIPE_MS_MAX = 60 * MINUTE_MS
@@ -26,7 +40,7 @@ const PAUSE_MS = 10 * MINUTE_MS
 const IDLE_THREAD_MS = 2000
 /** One call asks about so many partitions. */
 const ASKED_MAX = 256
-const SIDE_BY_SIDE = 32
+const PLANNED_AT_ONCE = 32
 
 interface Asked {
   readonly led: LedPartition
@@ -35,11 +49,6 @@ interface Asked {
 
 interface Candidate extends Asked {
   readonly info: CompactionInfo
-}
-
-interface Due {
-  readonly led: LedPartition
-  readonly plan: Plan
 }
 
 interface Pause {
@@ -81,8 +90,9 @@ export class CompactionRule implements Rule {
     // The thread loads its code while the first extents are looked up and read.
     if (pass.isHurried && ready.length > 0) this.#cleaner.start()
     const parts = { broker: this.#broker, pass, cleaner: this.#cleaner, now }
-    for (let at = 0; at < ready.length; at += SIDE_BY_SIDE) {
-      await this.#compactSome(parts, ready.slice(at, at + SIDE_BY_SIDE))
+    const large = await this.#compactSmall(parts, ready)
+    for (const candidate of ready) {
+      if (large.has(candidate.led)) await this.#compactLarge(parts, candidate)
     }
     // The last step may have started the thread after close().
     if (pass.isOver) await this.close()
@@ -90,31 +100,59 @@ export class CompactionRule implements Rule {
     this.#broker.counts.uncompactablePartitions = stuck.length
   }
 
-  /** Small logs share one job, because their time goes into round trips. The others take turns. */
-  async #compactSome(parts: CompactionParts, candidates: readonly Candidate[]): Promise<void> {
+  /**
+   * Small logs share their jobs, because their cost is in round trips and requests.
+   * @returns the partitions that are due, and too large for that
+   */
+  async #compactSmall(parts: CompactionParts, ready: Candidate[]): Promise<Set<LedPartition>> {
     const { pass } = parts
-    const { store, topics, options } = this.#broker
-    const due: Due[] = []
-    const find = async ({ led, info, policy }: Candidate): Promise<void> => {
+    const large = new Set<LedPartition>()
+    const sorted = await inTurns(
+      sorting(ready, (a, b) => a.led.shard - b.led.shard || inLayoutOrder(a.led, b.led)),
+    )
+    const small: Due[] = []
+    const compactSome = async (): Promise<void> => {
+      const taken = await SharedJob.run(parts, small, (room, due) =>
+        this.#compact(parts, room, due),
+      )
+      small.splice(0, taken)
+    }
+    for (const some of inParts(sorted, PLANNED_AT_ONCE, () => 1)) {
+      for (const due of await Promise.all(some.map(one => this.#dueOf(pass, one)))) {
+        if (due !== undefined && SharedJob.takes(pass, due)) small.push(due)
+        else if (due !== undefined) large.add(due.led)
+      }
+      while (small.length >= SHARED_LOGS_MAX) await compactSome()
+    }
+    while (small.length > 0) await compactSome()
+    return large
+  }
+
+  /** Plans it again, since the logs before it may have taken minutes. */
+  async #compactLarge(parts: CompactionParts, candidate: Candidate): Promise<void> {
+    const due = await this.#dueOf(parts.pass, candidate)
+    if (due === undefined) return
+    const room: Room = {
+      mapBytesMax: mapBytesOf(this.#broker),
+      step: work => parts.pass.job(work),
+      read: (job, extents) => job.read(extents),
+      replace: (job, replacement) => replaceAlone(this.#broker, job, replacement),
+    }
+    await this.#compact(parts, room, due)
+  }
+
+  /** undefined: nothing is due, or the plan has failed. */
+  async #dueOf(pass: Pass, { led, info, policy }: Candidate): Promise<Due | undefined> {
+    const { store, topics } = this.#broker
+    let due: Due | undefined
+    await this.#attempt(pass, led, async () => {
       const partition = store.partition(led.topicId, led.partition)
       const plan = await planOf(partition, info, policy, this.#known.get(keyOf(led)))
       if (plan === undefined) this.#pauses.delete(keyOf(led))
       // Brokers of the level below take holes for damage.
-      else if (await topics.level.raise()) due.push({ led, plan })
-    }
-    await Promise.all(candidates.map(one => this.#attempt(pass, one.led, () => find(one))))
-    const isSmall = ({ plan }: Due): boolean =>
-      plan.sizeBytes <= pass.jobBytesMax / 2 / SIDE_BY_SIDE
-    const mapBytesMax = options.memory.upkeepBytes / 4
-    const small = due.filter(isSmall)
-    if (small.length > 0) {
-      await pass.job(job => {
-        const room: Room = { mapBytesMax: mapBytesMax / small.length, step: work => work(job) }
-        return Promise.all(small.map(one => this.#compact(parts, room, one)))
-      })
-    }
-    const room: Room = { mapBytesMax, step: work => pass.job(work) }
-    for (const one of due) if (!isSmall(one)) await this.#compact(parts, room, one)
+      else if (await topics.level.raise()) due = { led, plan }
+    })
+    return due
   }
 
   /** The partitions that may be due, the dirtiest first. */

@@ -27,10 +27,11 @@ import type { Pass } from '../pass.ts'
 import { AS_UPKEEP } from '../read-options.ts'
 import type { Cleaner, OpenMap } from './cleaner.ts'
 import { type Plan, timeOf } from './plan.ts'
+import type { Replacement } from './replacements.ts'
 import type { CleanedExtent, LoadedExtent, Obstacle, Work } from './tasks.ts'
 
 /** A step reads at most so many extents. */
-const STEP_EXTENTS_MAX = 2000
+export const STEP_EXTENTS_MAX = 2000
 /** The greatest default of requestBytesMax, under which the batches may have been taken. */
 const BATCH_BYTES = 100 * 1024 * 1024
 /** On a disk, the uploads of producers wait behind the reads and writes of a step. */
@@ -58,6 +59,9 @@ export interface Room {
   readonly mapBytesMax: number
   /** Runs a step within a job. */
   step<T>(work: (job: Job) => Promise<T>): Promise<T>
+  /** As job.read(). The thread may take the bytes. */
+  read(job: Job, extents: readonly Extent[]): Promise<(Buffer | undefined)[]>
+  replace(job: Job, replacement: Replacement): Promise<void>
 }
 
 export interface Outcome {
@@ -194,7 +198,7 @@ export class Compaction {
   }
 
   async #load(job: Job, extents: readonly Extent[]): Promise<LoadedExtent[]> {
-    const read = await job.read(extents)
+    const read = await this.#room.read(job, extents)
     const gone = extents.find((_, i) => read[i] === undefined)
     if (gone !== undefined) {
       const { startOffset } = await this.#partition.getOffsets(AS_UPKEEP)
@@ -211,8 +215,8 @@ export class Compaction {
 
   /** Writes the extents that have lost records, joined with their small neighbours. */
   async #replace(job: Job, old: readonly Extent[], cleaned: CleanedExtent[]): Promise<void> {
-    const { store, logs, options } = this.#parts.broker
-    const { topicId, partition, configs, fence } = this.#led
+    const { options } = this.#parts.broker
+    const { topicId, configs } = this.#led
     const all = cleaned.map(({ pieces, isChanged, maxTimestamp }, i) => ({
       ...{ ...old[i], pieces, isChanged },
       sizeBytes: pieces.reduce((sum, { length }) => sum + length, 0),
@@ -230,12 +234,13 @@ export class Compaction {
         pieces: group.flatMap(({ pieces }) => pieces),
       }))
     if (extents.length === 0) return
-    const objects = await job.put(extents)
-    await this.#expectSameConfigs()
-    // Before the commit, whose outcome may stay unknown: the cache must not outlive these extents.
-    logs.peek(topicId, partition)?.tail.removeBefore(extents[extents.length - 1].lastOffset + 1)
-    const request = { objects, updates: [this.#update([], [])] }
-    await fence.compactObjects(store, request)
+    await this.#room.replace(job, {
+      led: this.#led,
+      extents,
+      oldCount: wanted.length,
+      update: this.#update([], []),
+      confirm: () => this.#expectSameConfigs(),
+    })
     this.#epoch++
     const { pass } = this.#parts
     const count = cleaned.reduce((sum, { removedCount }) => sum + removedCount, 0)

@@ -15,6 +15,11 @@ export interface MapSize {
   readonly sizeBytesMax: number
 }
 
+/** The size of a map that has room for so many keys. */
+export function bytesForKeys(keys: number): number {
+  return Math.ceil(keys / LOAD_MAX + 1) * SLOT_BYTES
+}
+
 export class KeyMap {
   #count = 0
   /** The offset + 1 of each slot, or 0 if the slot is free. */
