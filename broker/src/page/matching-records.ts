@@ -11,7 +11,7 @@
  */
 import type { Extent } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
-import { IN_SLICES } from '../base/in-slices.ts'
+import { IN_SLICES, Pace } from '../base/in-slices.ts'
 import type { RecordFilter } from '../log/read/record-filter.ts'
 import { Refusal } from './query.ts'
 import { sum } from './reads.ts'
@@ -25,6 +25,8 @@ import {
 
 export const GROUP_PARTITIONS = 256
 const RADIX = 36
+/** A lookup counts as so many items of a walk. */
+const LOOKUP_ITEMS = 16
 
 export interface Matching extends RecordFilter {
   /** Only records with this offset or a higher one. */
@@ -81,7 +83,11 @@ export class MatchingRecords {
     const before = this.#left()
     let group = this.#start.group
     const groups = Math.ceil(partitions.length / GROUP_PARTITIONS)
-    while (group < groups && (await this.#searchAll(this.#cursorsOf(group)))) group++
+    try {
+      while (group < groups && (await this.#searchAll(this.#cursorsOf(group)))) group++
+    } finally {
+      reads.ahead.close()
+    }
     const left = this.#left()
     const befores = this.#cursorsOf(group).map(cursor => cursor?.before ?? 0)
     // The sort is stable, so records of one time keep the order of their partition.
@@ -130,9 +136,24 @@ export class MatchingRecords {
       const cursor = withNewestExtent(cursors)
       if (cursor?.extent === undefined) return true
       if (this.#isStepOver) return false
+      const { ahead } = this.#reads
+      if (ahead.lacks(cursor.extent)) await ahead.begin(this.#coming(cursors))
       await this.#read(cursor, cursor.extent)
       if (this.#reads.failure !== undefined) return false
       await this.#reads.lookUp(cursor)
+    }
+  }
+
+  /** The extents that the search will read, in that order. */
+  async *#coming(cursors: readonly Cursor[]): AsyncGenerator<Extent> {
+    const copies = cursors.map(cursor => ({ ...cursor }))
+    const pace = new Pace()
+    for (let next = withNewestExtent(copies); next?.extent; next = withNewestExtent(copies)) {
+      yield next.extent
+      next.before = next.extent.baseOffset
+      await pace.after(LOOKUP_ITEMS)
+      if (this.#reads.mustStop()) return
+      await this.#reads.lookUp(next)
     }
   }
 

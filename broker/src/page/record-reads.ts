@@ -1,17 +1,18 @@
 /**
  * The reads of one search for records, and its limits. It reads extents straight from the bucket,
- * one at a time, so it works on any broker, holds little memory, and takes nothing from the caches
- * of consumers.
+ * so it works on any broker, holds little memory, and takes nothing from the caches of consumers.
  */
 import { type Extent, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { batchesOf, intactRuns, isWhole } from '../log/producers/stored-batches.ts'
+import type { ObjectRange } from '../log/read/piece-cache.ts'
 import type { RecordFilter } from '../log/read/record-filter.ts'
 import { type ShownRecord, WANTED_RECORDS, type WantedRecords } from '../log/read/shown-records.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { type Outcome, outcomesIn } from './outcomes.ts'
+import { ReadAhead } from './read-ahead.ts'
 import { extentStore, LOCAL } from './reads.ts'
 
 const MIB = 1024 * 1024
@@ -56,6 +57,9 @@ export function withNewestExtent(cursors: Iterable<Cursor>, time = -1): Cursor |
 
 export class RecordReads {
   readonly store: ReturnType<typeof extentStore>
+  readonly ahead: ReadAhead = new ReadAhead(SEARCH_BYTES_MAX, (range, signal) =>
+    this.#read(range, signal),
+  )
   /** Why the bucket did not give an extent. */
   failure: MetastoreError | undefined
   /** Sentences about records that are left out. */
@@ -160,7 +164,7 @@ export class RecordReads {
 
   /** undefined: the extent is left out. */
   async #get(cursor: Cursor, extent: Extent): Promise<Buffer | undefined> {
-    const { objectId, position, sizeBytes } = extent
+    const { sizeBytes } = extent
     // Compaction leaves extents without a batch.
     if (sizeBytes === 0) return undefined
     if (sizeBytes > SEARCH_BYTES_MAX) {
@@ -173,12 +177,8 @@ export class RecordReads {
     }
     const isFirst = this.#bytes === 0
     this.#bytes += sizeBytes
-    const { signal } = this.#search
-    const timeoutMs = Math.max(1, Math.ceil(this.#deadline - clock.monotonicMs()))
     try {
-      const limits = { timeoutMs, ...(signal && { signal }) }
-      const bytes = await this.store.objects.get(objectId, { position, sizeBytes }, limits)
-      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+      return await (this.ahead.take(extent) ?? this.#read(extent))
     } catch (error) {
       if (!(error instanceof MetastoreError)) throw error
       this.failure = error
@@ -190,6 +190,17 @@ export class RecordReads {
       cursor.count = 0
       return undefined
     }
+  }
+
+  async #read(
+    { objectId, position, sizeBytes }: ObjectRange,
+    ended?: AbortSignal,
+  ): Promise<Buffer> {
+    const signal = AbortSignal.any([ended, this.#search.signal].filter(one => one !== undefined))
+    const timeoutMs = Math.max(1, Math.ceil(this.#deadline - clock.monotonicMs()))
+    const range = { position, sizeBytes }
+    const bytes = await this.store.objects.get(objectId, range, { timeoutMs, signal })
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
   /** The records of a batch that the cursor wants; none if the batch is left out. */

@@ -1,5 +1,5 @@
 /**
- * Answers the requests for the data of the status page: docs/run/cluster.md.
+ * Answers the requests for the data of the status page: docs/run/metrics.md.
  *
  * Invariants
  *  1. No request changes anything.

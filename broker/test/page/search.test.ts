@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { after, type TestContext, test } from 'node:test'
 import { expectFitsPhone, withoutBrowser, withPage } from '../../../test/support/browser.ts'
-import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
+import { RECORD_GETS, RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { GROUP_PARTITIONS } from '../../src/page/matching-records.ts'
 import { create, send, TIMEOUT } from '../cluster/calls.ts'
 import { CODECS } from '../compressors.ts'
@@ -36,6 +36,29 @@ async function stepsOf(name: string, fields: Fields): Promise<Answer[]> {
 async function found(name: string, fields: Fields): Promise<string> {
   return (await stepsOf(name, fields)).flatMap(valuesIn).join(' ')
 }
+
+test('a search reads ahead, with one GET for the partitions of an object', async t => {
+  await create(broker.address, 'shared', 12)
+  const [puts, gets] = [bucket.count(RECORD_PUTS), bucket.count(RECORD_GETS)]
+  for (let round = 0; round < 40; round++) {
+    const timestamp = 1000 + round
+    const records = Array.from({ length: 12 }, (_, partition) => {
+      return { value: `${round}.${partition}.`, partition, timestamp }
+    })
+    await broker.produce('shared', records)
+  }
+  const get = broker.store.objects.get.bind(broker.store.objects)
+  let [inFlight, most] = [0, 0]
+  t.mock.method(broker.store.objects, 'get', (...call: Parameters<typeof get>) => {
+    most = Math.max(most, ++inFlight)
+    return get(...call).finally(() => inFlight--)
+  })
+  assert.equal(await found('shared', { text: '0.7.' }), '30.7. 20.7. 10.7. 0.7.')
+  const objects = bucket.count(RECORD_PUTS) - puts
+  // An object at the border of two windows is read twice.
+  assert.ok(bucket.count(RECORD_GETS) - gets <= objects + 10, `for ${objects} objects`)
+  assert.equal(most, 8)
+})
 
 test('a key is matched whole, and a text literally in keys, values and headers', async () => {
   await create(broker.address, 'fields')
