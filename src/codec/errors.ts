@@ -149,8 +149,8 @@ export interface ErrorDetails {
       domain: number
     }[]
   }
-  CORRUPTION: CorruptionPlace
-  NEWER_FORMAT: NewerFormat & CorruptionPlace
+  CORRUPTION: Fields<CorruptionPlace>
+  NEWER_FORMAT: Fields<NewerFormat & CorruptionPlace>
 }
 
 export function invalidRequest(message: string, details?: unknown): MetastoreError {
@@ -165,9 +165,11 @@ export function outOfRange(message: string): MetastoreError {
   return new MetastoreError('OUT_OF_RANGE', message)
 }
 
-// The types of details are aliases, since an interface cannot be cast to Record<string, unknown>.
+/** Programs can augment an interface, but cannot cast it to Record<string, unknown>. */
+type Fields<T> = { [K in keyof T]: T[K] }
+
 /** Where stored bytes failed their check. */
-export type CorruptionPlace = {
+export interface CorruptionPlace {
   readonly file?: string
   readonly block?: number
   readonly offset?: number
@@ -198,7 +200,7 @@ export async function unlessCorrupt<T>(reading: Promise<T>): Promise<T | null> {
 }
 
 /** The details of NEWER_FORMAT. */
-export type NewerFormat = {
+export interface NewerFormat {
   /** What has the version, for example `manifest` or `kind of log entry`. */
   readonly format: string
   readonly found: number

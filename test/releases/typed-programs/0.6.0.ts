@@ -46,3 +46,17 @@ export function coverAllCodes(error: unknown): boolean {
       return error satisfies never
   }
 }
+
+declare module 'waymark' {
+  interface CorruptionPlace {
+    readonly host?: string
+  }
+  interface NewerFormat {
+    readonly advice?: string
+  }
+}
+
+export function hostOf(error: unknown): string | undefined {
+  if (!(error instanceof MetastoreError) || error.code !== 'NEWER_FORMAT') return undefined
+  return error.details?.host ?? error.details?.advice
+}
