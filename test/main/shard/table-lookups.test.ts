@@ -303,10 +303,12 @@ function play(
 }
 
 const SEEDS: number = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 6)
+const FAILED_BEFORE = [14165457]
 
 function playAll(frames: number, prepare?: Parameters<typeof play>[2]): number {
   let shares = 0
   for (const seed of seeds(SEEDS)) shares += play(seed * 7919 + frames, frames, prepare)
+  for (const seed of FAILED_BEFORE) play(seed * 7919 + frames, frames, prepare)
   return shares / SEEDS
 }
 
