@@ -49,6 +49,7 @@ const BROKER_LAYERS: readonly (readonly string[])[] = [
   ['options'],
   ['upkeep', 'upkeep/compaction'],
   ['restore'],
+  ['sessions'],
   ['requests'],
   ['replica'],
   ['security/entrances'],
@@ -114,7 +115,14 @@ function pagesBelow(...folders: string[]): string[] {
 /** The manual, and the READMEs beside the code. */
 function documentation(): string[] {
   const below = pagesBelow('docs', ...FOLDERS, ...BROKER_FOLDERS)
-  return ['README.md', 'CHANGELOG.md', 'broker/README.md', ...below]
+  return [
+    'README.md',
+    'CHANGELOG.md',
+    'CONTRIBUTING.md',
+    'SECURITY.md',
+    'broker/README.md',
+    ...below,
+  ]
 }
 
 /** The code with comments (and, if asked, the insides of strings) blanked, line breaks kept. */

@@ -24,6 +24,7 @@ import { RefusalLog } from '../requests/refusal-log.ts'
 import { type OuterSteps, serveRequest } from '../requests/serve.ts'
 import { ACLS } from '../security/acls/acl.ts'
 import { Authorizer } from '../security/acls/authorizer.ts'
+import { FetchSessions } from '../sessions/fetch-sessions.ts'
 import { Grace } from '../topics/grace.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { TopicRegistry } from '../topics/registry.ts'
@@ -149,6 +150,9 @@ export async function openParts(
   const onTurn = (begunAt: number): void => void counts.turns.addSince(begunAt)
   TURNS.watchers.add(onTurn)
   ends.add(() => TURNS.watchers.delete(onTurn))
+  const { sessionBytes } = options.memory
+  const fetchSessions = sessionBytes > 0 ? new FetchSessions(sessionBytes) : undefined
+  if (fetchSessions !== undefined) counts.memory.set('fetch_sessions', fetchSessions)
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls, quotas, grace },
@@ -158,6 +162,7 @@ export async function openParts(
         : new Follower({ store, topics, extents: logs.extents, logger }, rack),
     checks: new BatchChecks({ pool, longWork, requestBytesMax: options.requestBytesMax, counts }),
     longWork,
+    fetchSessions,
     refusals: new RefusalLog(logger),
     counts,
   }
@@ -194,6 +199,9 @@ export function listenerOf(broker: BrokerContext, outer: OuterSteps): Listener {
     strangersMax: Math.floor(memoryBytesMax / BYTES_FOR_A_STRANGER),
     serve: (frame, connection, room) => serveRequest(broker, frame, connection, outer, room),
     onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
-    onClose: connection => broker.quotas.forget(connection),
+    onClose(connection) {
+      broker.quotas.forget(connection)
+      broker.fetchSessions?.end(connection)
+    },
   })
 }

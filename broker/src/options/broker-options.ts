@@ -152,6 +152,12 @@ export interface BrokerOptions {
    * clients have not read, fetches wait. Default: an eighth of memoryBytesMax.
    */
   pendingBytesMax?: number
+  /**
+   * The memory of all incremental fetch sessions (KIP-227), which take 384 bytes for a partition.
+   * A consumer whose session does not fit names all its partitions in each fetch. 0 turns sessions
+   * off. Default: a 32nd of memoryBytesMax.
+   */
+  fetchSessionBytesMax?: number
   /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
   requestBytesMax?: number
   /** Clients that are connected at a time. Default: one for 64 KiB of memory, up to 10 000. */
@@ -196,7 +202,7 @@ export interface BrokerOptions {
    * was acknowledged. Default 10 000 ms.
    */
   closeTimeoutMs?: number
-  /** Serves the status page (docs/run/cluster.md), metrics and probes. Default: no. */
+  /** Serves the status page (docs/run/metrics.md), metrics and probes. Default: no. */
   http?: StatusPageOptions
   /** Opens a port for the command `waymark`, as serveAdmin(). Default: no. */
   admin?: AdminOptions
@@ -297,6 +303,7 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     cacheBytesMax: CACHE_BYTES(options.cacheBytesMax, 'cacheBytesMax'),
     readCacheBytesMax: CACHE_BYTES(options.readCacheBytesMax, 'readCacheBytesMax'),
     pendingBytesMax: PENDING_BYTES(options.pendingBytesMax, 'pendingBytesMax'),
+    fetchSessionBytesMax: CACHE_BYTES(options.fetchSessionBytesMax, 'fetchSessionBytesMax'),
   })
   const checked = fieldsCheck(options, memory, onFlaw)(options, 'options')
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
@@ -357,6 +364,7 @@ function fieldsCheck(options: BrokerOptions, memory: MemoryShares, onFlaw: OnFla
     cacheBytesMax: written(CACHE_BYTES.form, () => memory.tailCacheBytes),
     readCacheBytesMax: written(CACHE_BYTES.form, () => memory.readCacheBytes),
     pendingBytesMax: written(PENDING_BYTES.form, () => memory.produceBytes),
+    fetchSessionBytesMax: written(CACHE_BYTES.form, () => memory.sessionBytes),
     requestBytesMax: withDefault(defaultRequestBytes(memoryBytesMax), size(1024)),
     connectionsMax: withDefault(defaultConnections(memoryBytesMax), integer(1)),
     checkThreads: withDefault(checkThreads, integer(0, CHECK_THREADS_MAX)),

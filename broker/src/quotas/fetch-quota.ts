@@ -22,6 +22,8 @@ const WAIT_MS = { least: 50, most: 1000 } as const
 export class FetchQuota {
   /** Above 0: the fetch is refused, and its client has to wait so long. */
   waitMs = 0
+  /** The bytes of records that the fetch was granted when it began. */
+  bytesMax = 0
   readonly limit: Limit
   readonly #quotas: Quotas
   readonly #connection: Limited

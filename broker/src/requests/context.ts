@@ -15,6 +15,8 @@ import type { CheckedOptions } from '../options/broker-options.ts'
 import type { FetchQuota } from '../quotas/fetch-quota.ts'
 import type { Quotas } from '../quotas/quotas.ts'
 import type { Authorizer } from '../security/acls/authorizer.ts'
+import type { FetchSession } from '../sessions/fetch-session.ts'
+import type { FetchSessions } from '../sessions/fetch-sessions.ts'
 import type { Grace } from '../topics/grace.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
 import type { Topic, TopicRegistry } from '../topics/registry.ts'
@@ -41,6 +43,8 @@ export interface BrokerContext {
   readonly refusals: RefusalLog
   readonly counts: Counts
   readonly quotas: Quotas
+  /** undefined: they are turned off. */
+  readonly fetchSessions?: FetchSessions | undefined
   /** Only the data of an earlier release has it. */
   readonly grace?: Grace | undefined
   /** Only with the option `acls`. Without it, every client may do everything. */
@@ -119,6 +123,8 @@ export interface Client {
   readonly room?: RequestRoom | undefined
   /** Only a fetch under a `consumer_byte_rate` has it, from throttling.ts. */
   quota?: FetchQuota | undefined
+  /** Only an incremental fetch has it, from in-session.ts. */
+  session?: FetchSession | undefined
   /** Closes its connection, also after the answer. Absent: it has none. */
   disconnect?(): void
 }

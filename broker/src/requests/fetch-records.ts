@@ -25,8 +25,10 @@ import type { RequestRoom } from '../network/request-room.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { FetchQuota } from '../quotas/fetch-quota.ts'
+import type { FetchSession } from '../sessions/fetch-session.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { loadBacklogs } from './fetch-backlogs.ts'
+import { inFairOrder, noteCut } from './fetch-order.ts'
 import {
   hasChanged,
   hasRecords,
@@ -52,11 +54,14 @@ interface Progress {
   isFinal: boolean
   /** The last reading has lost a batch that the bucket has. */
   mustReadAgain: boolean
+  /** The first partition that has got less because the broker has lowered the client's limit. */
+  cut: Reading | undefined
 }
 
 interface ReadLimits {
-  /** The limit of the answer. */
+  /** The limit of the answer, and the one that the client has asked for. */
   readonly sizeBytesMax: number
+  readonly askedBytes: number
   readonly patienceMs: number
   readonly room: RequestRoom | undefined
   readonly quota: FetchQuota | undefined
@@ -64,6 +69,7 @@ interface ReadLimits {
 
 /**
  * Reads all partitions once, and while the fetch waits, only those that have changed.
+ * @param addWoken adds the session's partitions that have woken to `readings`, and returns them
  * @returns the bytes of all records
  */
 export async function readUntilEnough(
@@ -71,35 +77,47 @@ export async function readUntilEnough(
   readings: readonly Reading[],
   request: RequestOf<'Fetch'>,
   client: Client,
+  addWoken: (session: FetchSession) => Promise<Reading[]>,
 ): Promise<number> {
-  const sizeBytesMax = Math.min(request.maxBytes, ANSWER_BYTES_MAX)
+  const { room, quota, session } = client
+  const askedBytes = request.maxBytes
+  const sizeBytesMax = Math.min(askedBytes, quota?.bytesMax ?? askedBytes, ANSWER_BYTES_MAX)
   const deadline = clock.monotonicMs() + request.maxWaitMs
   const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
-  const limits = { sizeBytesMax, patienceMs, room: client.room, quota: client.quota }
+  const limits = { sizeBytesMax, askedBytes, patienceMs, room, quota }
   let changed = await inTurns(filtering(readings, hasChanged))
   const isFinal = readings.length === 0 || changed.length < readings.length
-  const progress = { sizeBytes: 0, isFinal, mustReadAgain: false }
+  const progress: Progress = { sizeBytes: 0, isFinal, mustReadAgain: false, cut: undefined }
   let watch: LogWatch<Reading> | undefined
   try {
     for (;;) {
-      await read(broker, changed, progress, limits)
+      await read(broker, await inTurns(inFairOrder(client, changed)), progress, limits)
       const { sizeBytes } = progress
       const isEnough = progress.isFinal || sizeBytes >= Math.min(request.minBytes, sizeBytesMax)
       const isOver = clock.monotonicMs() >= deadline || client.isClosed
       const mustGoOn = sizeBytes === 0 && progress.mustReadAgain
       // A fetch that has waited once makes room for the requests that wait for its memory.
-      const mustYield = watch !== undefined && client.room?.isInTheWay
-      if (!mustGoOn && (isEnough || isOver || mustYield)) return sizeBytes
+      const mustYield = watch !== undefined && room?.isInTheWay
+      if (!mustGoOn && (isEnough || isOver || mustYield)) break
       watch ??= new LogWatch()
       await inTurns(follow(watch, changed))
-      const waitMs = Math.max(0, deadline - clock.monotonicMs())
+      if (session !== undefined) session.onWoken = watch.interrupt
+      const waitMs = session?.hasWoken ? 0 : Math.max(0, deadline - clock.monotonicMs())
       const marked = await watch.changes(Math.min(waitMs, CLIENT_CHECK_MS))
       marked?.sort((a, b) => a.rank - b.rank)
       changed = await inTurns(filtering(marked ?? readings, hasChanged))
+      if (!session?.hasWoken) continue
+      const woken = await addWoken(session)
+      const readable = await inTurns(filtering(woken, hasChanged))
+      progress.isFinal ||= readable.length < woken.length
+      changed = changed.concat(readable)
     }
   } finally {
+    if (session !== undefined) session.onWoken = undefined
     if (watch !== undefined) await inTurns(watch.closing())
   }
+  if (progress.sizeBytes > 0) noteCut(client, progress.cut)
+  return progress.sizeBytes
 }
 
 function* follow(watch: LogWatch<Reading>, readings: readonly Reading[]): Walk {
@@ -118,7 +136,7 @@ async function read(
   broker: BrokerContext,
   changed: readonly Reading[],
   progress: Progress,
-  { sizeBytesMax, patienceMs, room, quota }: ReadLimits,
+  { sizeBytesMax, askedBytes, patienceMs, room, quota }: ReadLimits,
 ): Promise<void> {
   if (progress.sizeBytes > 0) await inTurns(dropRecords(changed, progress))
   room?.keepAnswer(progress.sizeBytes)
@@ -138,8 +156,8 @@ async function read(
     left = Math.min(left, room.recordBytesMax)
   }
   const mostBytes = progress.sizeBytes + (mayHaveRecords ? Math.max(0, left) : 0)
-  const asked = mayHaveRecords ? quota : undefined
-  const taking = inTurns(takeRecords(changed, backlogs, left, progress, room, asked))
+  const limits = { sizeBytesMax: left, askedBytes, room, quota: mayHaveRecords ? quota : undefined }
+  const taking = inTurns(takeRecords(changed, backlogs, progress, limits))
   if (taking instanceof Promise) {
     room?.reserveAnswer(Math.max(mostBytes, progress.sizeBytes))
     await taking
@@ -163,13 +181,12 @@ function* dropRecords(readings: readonly Reading[], progress: Progress): Walk {
 function* takeRecords(
   readings: readonly Reading[],
   backlogs: ReadonlyMap<Reading, Backlog>,
-  sizeBytesMax: number,
   progress: Progress,
-  room: RequestRoom | undefined,
-  quota: FetchQuota | undefined,
+  { sizeBytesMax, askedBytes, room, quota }: Omit<ReadLimits, 'patienceMs'>,
 ): Walk {
   const grantedBytes = quota?.ask()
   let left = Math.min(sizeBytesMax, grantedBytes ?? sizeBytesMax)
+  const isLowered = left < askedBytes - progress.sizeBytes
   progress.mustReadAgain = false
   for (let i = 0; i < readings.length; ) {
     const reading = readings[i++]
@@ -193,6 +210,8 @@ function* takeRecords(
         const last = reading.records.at(-1) as Buffer | undefined
         reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < end
         reading.mustReadAgain = records === undefined
+        const isCut = isLowered && reading.isCutShort && bytesMax < partitionMaxBytes
+        if (isCut && !isFirst) progress.cut ??= reading
       } catch (error) {
         Object.assign(reading, refusalOf(error))
       }

@@ -12,6 +12,7 @@ import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
 import { completing, type LazySketch, lazyMap } from '../protocol/sketch.ts'
+import type { FetchSession } from '../sessions/fetch-session.ts'
 import type { Topic } from '../topics/registry.ts'
 import { type Denial, UNKNOWN_ID } from './access.ts'
 import type { Api } from './api.ts'
@@ -30,8 +31,16 @@ const TOO_OLD: Denial = {
   errorMessage: `Fetch needs version ${FETCH_VERSION_MIN}: set the client up for Kafka 0.11`,
 }
 
+const SESSION_ERRORS: readonly number[] = [
+  ERROR.FETCH_SESSION_ID_NOT_FOUND,
+  ERROR.INVALID_FETCH_SESSION_EPOCH,
+  ERROR.FETCH_SESSION_TOPIC_ID_ERROR,
+]
+
 type Request = RequestOf<'Fetch'>
 type Answer = ResponseOf<'Fetch'>
+type Wanted = Request['topics'][number]
+type TopicOf<T> = (wanted: T) => Topic | undefined
 
 export const fetch: Api<'Fetch'> = {
   rights: access =>
@@ -51,19 +60,28 @@ export const fetch: Api<'Fetch'> = {
         completing<Answer>(APIS.Fetch.response.fields, refuseAll(request, TOO_OLD)),
       )
     }
-    const answer = { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses: [] }
-    // There are no sessions: clients then name all partitions each time.
-    // The epochs 0 and -1 begin and end a session; all others go on with one.
-    if (request.sessionEpoch !== 0 && request.sessionEpoch !== -1) {
-      return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
-    }
-    const readings = await inTurns(readingsOf(broker, request, client))
-    const positions = broker.source?.positions
-    if (positions !== undefined) await positions.judge(client, readings)
-    const { follower } = broker
+    const { follower, source, topics: registry } = broker
     const { rackId } = request
-    if (follower && rackId) await chooseBrokers(broker, follower, readings, rackId, client)
-    const sizeBytes = await readUntilEnough(broker, readings, request, client)
+    const { session } = client
+    const positions = source?.positions
+    const readings: Reading[] = []
+    let { topics } = request
+    const add = async <T extends Wanted>(wanted: T[], topicOf: TopicOf<T>): Promise<Reading[]> => {
+      const added = await inTurns(addReadings(readings, wanted, topicOf, request, client))
+      if (positions !== undefined) await positions.judge(client, added)
+      if (follower && rackId) await chooseBrokers(broker, follower, added, rackId, client)
+      return added
+    }
+    const addWoken = async (from: FetchSession): Promise<Reading[]> => {
+      const woken = await inTurns(from.takeWoken())
+      topics = topics.concat(woken)
+      // The fetch keeps the topic that it has waited for, even if another now has that name.
+      return await add(woken, ({ known }) => known && (registry.byId(known.topicId) ?? known))
+    }
+    await add(topics, ({ topic, topicId }) =>
+      client.version >= TOPIC_IDS_FROM ? registry.byId(topicId) : registry.get(topic),
+    )
+    const sizeBytes = await readUntilEnough(broker, readings, request, client, addWoken)
     if (follower && rackId) await leaveDoubtsToLeaders(follower, readings)
     if (follower) broker.counts.zoneBytes[zoneOf(rackId, follower.rack)] += sizeBytes
     if (positions !== undefined) await inTurns(positions.noteStops(client, readings))
@@ -76,14 +94,16 @@ export const fetch: Api<'Fetch'> = {
           .catch(error => Object.assign(one, refusalOf(error))),
       )
     }
-    return { ...answer, responses: await inTurns(responsesOf(broker, request, client, readings)) }
+    if (session !== undefined) await inTurns(session.watching(readings))
+    const responses = await inTurns(responsesOf(broker, topics, client, readings))
+    return { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses }
   },
 }
 
 function refuseAll({ topics }: Request, failure: Failure): LazySketch<Answer> {
   return {
     // Clients take an error of the whole answer for one of their fetch session.
-    ...(failure.errorCode === ERROR.FETCH_SESSION_ID_NOT_FOUND && failure),
+    ...(SESSION_ERRORS.includes(failure.errorCode) && failure),
     responses: lazyMap(topics, ({ topic, topicId, partitions }) => ({
       topic,
       topicId,
@@ -96,13 +116,21 @@ function refuseAll({ topics }: Request, failure: Failure): LazySketch<Answer> {
   }
 }
 
-function* readingsOf({ topics }: BrokerContext, request: Request, client: Client): Walk<Reading[]> {
-  const hasIds = client.version >= TOPIC_IDS_FROM
+/** @returns the readings that it has added */
+function* addReadings<T extends Wanted>(
+  readings: Reading[],
+  topics: readonly T[],
+  topicOf: TopicOf<T>,
+  { isolationLevel }: Request,
+  { version }: Client,
+): Walk<Reading[]> {
+  const hasIds = version >= TOPIC_IDS_FROM
   const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
-  const isCommitted = request.isolationLevel === READ_COMMITTED
-  const readings: Reading[] = []
-  for (const { topic, topicId, partitions } of request.topics) {
-    const known = hasIds ? topics.byId(topicId) : topics.get(topic)
+  const isCommitted = isolationLevel === READ_COMMITTED
+  const first = readings.length
+  for (const wanted of topics) {
+    const known = topicOf(wanted)
+    const { partitions } = wanted
     for (let i = 0; i < partitions.length; i++) {
       const reading = readingOf(known, partitions[i], readings.length, isCommitted)
       if (known === undefined) reading.errorCode = unknown
@@ -110,20 +138,20 @@ function* readingsOf({ topics }: BrokerContext, request: Request, client: Client
     }
     yield
   }
-  return readings
+  return readings.slice(first)
 }
 
 /** Also counts the records, and logs the refusals. */
 function* responsesOf(
   { counts, refusals }: BrokerContext,
-  request: Request,
+  topics: readonly Wanted[],
   client: Client,
   readings: readonly Reading[],
 ): Walk<Answer['responses']> {
   const responses: Answer['responses'] = []
   const now = clock.monotonicMs()
   let rank = 0
-  for (const { topic, topicId, partitions: wanted } of request.topics) {
+  for (const { topic, topicId, partitions: wanted } of topics) {
     const partitions: Answer['responses'][number]['partitions'] = []
     while (partitions.length < wanted.length) {
       const reading = readings[rank++]

@@ -11,13 +11,14 @@
  * Between the two, a request meets these steps from the top. Each calls the next one, or answers.
  * The last four come from the object of its API (api.ts, table.ts).
  *
- *   quotas              if its client has some   mutes the connection           throttling.ts
- *     faults            while a test has some    holds, drops or refuses it     testing/faults.ts
- *       login           in a login or renewal    answers the requests of SASL   sasl-dialog.ts
- *         onReplica     on a read replica        refuses writes                 on-replica.ts
- *           inCluster   with several brokers     reads the newest topics        in-cluster.ts
- *             rights    with the option acls     refuses what is not allowed    access.ts
- *               handle  always                   does the work
+ *   session               for a Fetch             picks the due partitions       in-session.ts
+ *     quotas              if its client has some  mutes the connection           throttling.ts
+ *       faults            while a test has some   holds, drops or refuses it     testing/faults.ts
+ *         login           in a login or renewal   answers the requests of SASL   sasl-dialog.ts
+ *           onReplica     on a read replica       refuses writes                 on-replica.ts
+ *             inCluster   with several brokers    reads the newest topics        in-cluster.ts
+ *               rights    with the option acls    refuses what is not allowed    access.ts
+ *                 handle  always                  does the work
  */
 import { clock } from 'waymark/internal'
 import { TURNS } from '../base/turns.ts'
@@ -28,11 +29,13 @@ import type { Message } from '../protocol/schema.ts'
 import { ProtocolError, WireReader, type WireWriter } from '../protocol/wire.ts'
 import type { FetchQuota } from '../quotas/fetch-quota.ts'
 import type { Limited } from '../quotas/quotas.ts'
+import type { FetchSession } from '../sessions/fetch-session.ts'
 import { Access } from './access.ts'
 import type { Api } from './api.ts'
 import { offeredVersions } from './api-versions.ts'
 import { type AnswerHead, type Coded, decode, encode } from './coding.ts'
 import type { BrokerContext, Client } from './context.ts'
+import { type FetchNext, type FetchRequest, inSession } from './in-session.ts'
 import type { Answering, Request, Step } from './request.ts'
 import { API_TABLE } from './table.ts'
 import { Throttling } from './throttling.ts'
@@ -61,6 +64,7 @@ class Sender implements Client {
   readonly arrival: number | undefined
   readonly room: RequestRoom | undefined
   quota: FetchQuota | undefined
+  session: FetchSession | undefined
   readonly #connection: Origin
 
   constructor(
@@ -153,9 +157,14 @@ export function serveRequest(
     const limits = connection.mute && broker.quotas.limitsOf(connection, clientId)
     const throttling = limits && new Throttling(asked, connection as Limited, limits)
     const workedFrom = busyMs === undefined ? begunAt : clock.monotonicMs() - busyMs
-    const answering = throttling
-      ? throttling.answer(answer.bind(null, asked, api, outer), frame.length, workedFrom)
-      : answer(asked, api, outer)
+    const next = (): Answering =>
+      throttling
+        ? throttling.answer(answer.bind(null, asked, api, outer), frame.length, workedFrom)
+        : answer(asked, api, outer)
+    const answering =
+      name === 'Fetch'
+        ? inSession(asked as FetchRequest, next as FetchNext, outer?.faults.step !== undefined)
+        : next()
     return answering.then(
       result =>
         // The answers of Produce are cheap, and thousands of them come at once.

@@ -58,11 +58,10 @@ export class Throttling {
 
   #fetch(next: () => Answering, begunAt: number): Answering {
     const { broker, client } = this.#request
-    const content = this.#request.content as RequestOf<'Fetch'>
     const limit = this.#limits.consumer_byte_rate
     const quota = limit && new FetchQuota(broker.quotas, this.#connection, limit)
     client.quota = quota
-    if (quota !== undefined) content.maxBytes = Math.min(content.maxBytes, quota.ask())
+    if (quota !== undefined) quota.bytesMax = quota.ask()
     const decodedAt = this.#useTime(begunAt)
     const throttleTimeMs = this.#throttleFetch(!haveWaited.delete(this.#connection))
     if (throttleTimeMs > 0) return Promise.resolve(completeAnswer('Fetch', { throttleTimeMs }))

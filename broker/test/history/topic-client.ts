@@ -6,7 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
+import { SessionState } from '../support/session-state.ts'
 import { configure } from '../topic-calls.ts'
+import { entryOf } from './collections.ts'
 import { Connections } from './connections.ts'
 import { PATIENCE_MS, Patience } from './patience.ts'
 
@@ -55,6 +57,9 @@ export class TopicClient implements Disposable {
   readonly #brokers = new Map<number, string>()
   /** Addresses by partition. */
   readonly #preferred = new Map<number, string>()
+  /** By address and partition. Each has its own connection, so that it can become quiet. */
+  readonly #sessions = new Map<string, { connections: Connections; session: SessionState }>()
+  #isClosed = false
   #turn = 0
 
   constructor(addresses: readonly string[], topic: string, partitions: number, timeoutMs = 10_000) {
@@ -218,13 +223,18 @@ export class TopicClient implements Disposable {
     const unset = { currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 }
     const partitions = [{ partition, fetchOffset, partitionMaxBytes: FETCH_BYTES, ...unset }]
     return this.#ask(partition, at, async address => {
-      const answer = await this.#connections.ask(address, 'Fetch', 11, {
+      const { connections, session } = entryOf(this.#sessions, `${address} ${partition}`, () => {
+        return { connections: new Connections(this.#timeoutMs), session: new SessionState() }
+      })
+      const request = {
         ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: FETCH_BYTES },
         isolationLevel: this.#isolationLevel,
         ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: this.rack },
         topics: [{ topic: this.topic, topicId: NO_UUID, partitions }],
-      })
-      return answer?.responses[0]?.partitions[0]
+      }
+      const send = (one: RequestOf<'Fetch'>) => connections.ask(address, 'Fetch', 11, one)
+      if (this.#isClosed) return undefined
+      return (await session.fetch(request, send))?.responses[0]?.partitions[0]
     })
   }
 
@@ -281,6 +291,8 @@ export class TopicClient implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    this.#isClosed = true
     this.#connections[Symbol.dispose]()
+    for (const { connections } of this.#sessions.values()) connections[Symbol.dispose]()
   }
 }

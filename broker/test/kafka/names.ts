@@ -24,6 +24,7 @@ const IDS: Readonly<Record<string, string>> = {
   v3AndBelowProducerId: 'producer',
   clusterId: 'cluster',
   logDir: 'directory',
+  sessionId: 'session',
 }
 /** The name of a producer is this number plus its step, so that batches can carry it. */
 const PRODUCER_NAMES = 7e12
@@ -109,7 +110,7 @@ export class Names {
   }
 
   #id(kind: string, value: unknown, step: number, struct: Struct): unknown {
-    if (NO_IDS.includes(value)) return value
+    if (NO_IDS.includes(value) || (kind === IDS.sessionId && value === 0)) return value
     const known = this.#names.get(`${kind} ${value}`)
     if (known !== undefined) return known
     // An answer may show several new topics, in any order.

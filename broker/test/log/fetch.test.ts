@@ -226,12 +226,6 @@ test('topics have names or ids, and there are no sessions', async () => {
   assert.equal(await codeOf({ topic: 'other' }, 12), ERROR.UNKNOWN_TOPIC_OR_PARTITION)
   assert.equal(await codeOf({ topicId: TOPIC_ID }, 13), ERROR.NONE)
   assert.equal(await codeOf({}, 13), ERROR.UNKNOWN_TOPIC_ID)
-  const answer = await fetch.handle(
-    broker,
-    { ...request, sessionId: 5, sessionEpoch: 1 },
-    newClient(13),
-  )
-  assert.equal(answer?.errorCode, ERROR.FETCH_SESSION_ID_NOT_FOUND)
 })
 
 test('partitions that share an object are read with one request', async () => {

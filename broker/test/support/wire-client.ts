@@ -97,6 +97,11 @@ export class WireClient implements Disposable {
     })
   }
 
+  /** The bytes that it has sent and received. */
+  get wireBytes(): number {
+    return this.#socket.bytesRead + this.#socket.bytesWritten
+  }
+
   /** Reads no more answers. @param bytes are sent as they are */
   stall(bytes?: Buffer): void {
     this.#socket.pause()

@@ -3,6 +3,13 @@ import type { Mutant } from '../mutant.ts'
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
+    rule: "a change of ACLs is applied to a session's quiet partitions",
+    file: 'broker/src/sessions/fetch-session.ts',
+    find: 'wantsAll || !isSame(conditions, this.#conditions)',
+    replacement: 'wantsAll',
+    test: ['broker/test/sessions/sessions.test.ts', 'a revoked right denies quiet partitions'],
+  },
+  {
     rule: 'the claims of a token that several keys fit are checked',
     file: 'broker/src/security/tokens/token-checker.ts',
     find: 'jwtVerify(token, key, rules)',

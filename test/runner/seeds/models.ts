@@ -9,6 +9,7 @@ export const MODELS: readonly string[] = [
   'broker/test/model/failures.test.ts',
   'broker/test/model/model.test.ts',
   'broker/test/protocol/request-property.test.ts',
+  'broker/test/sessions/model.test.ts',
   'test/main/log/crash.test.ts',
   'test/main/read-replica/lag.test.ts',
   'test/main/read-replica/replica-property.test.ts',

@@ -37,6 +37,9 @@ export class LogWatch<T> {
     this.#marked.push(item)
   }
 
+  /** Ends a wait of changes(). */
+  readonly interrupt = (): void => this.#wake?.()
+
   /**
    * The items that were marked since the last call. Waits at most `waitMs` for the first one.
    * @returns undefined: any item may have changed

@@ -109,6 +109,15 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     'zone',
     ({ counts }) => counts.zoneBytes,
   ),
+  fetch_sessions: single('Incremental fetch sessions', ({ fetchSessions }) => fetchSessions?.count),
+  fetch_session_partitions: single(
+    'Partitions in incremental fetch sessions',
+    ({ fetchSessions }) => fetchSessions?.partitionCount,
+  ),
+  refused_fetch_sessions_total: single(
+    'Fetch sessions that were not begun, or have ended, for lack of memory',
+    ({ fetchSessions }) => fetchSessions?.refusedCount,
+  ),
   group_lag: {
     help: 'Offsets of a topic that a group has still to read',
     labels: ['group', 'topic'],

@@ -58,14 +58,16 @@ export const OF_READING: readonly Known[] = [
   },
   {
     apis: ['Fetch'],
-    when: 'the client asks for a session',
-    kafka: 'begins one',
-    ours: 'session id 0: none',
-    reason: 'The protocol allows it. Clients then name all partitions each time',
-    rule: field('sessionId', isPositive, 0),
+    when: 'a fetch continues a session on another connection',
+    kafka: 'continues it',
+    ours: 'FETCH_SESSION_ID_NOT_FOUND',
+    reason: 'A connection has one session, which ends with it. Clients then begin another',
+    rule: codes(ERROR.NONE, ERROR.FETCH_SESSION_ID_NOT_FOUND),
     async example(run) {
-      const request = fetchRequest(await createTopic(run), {})
-      await run.ask('Fetch', { ...request, sessionEpoch: 0 }, { from: 7 })
+      const request = { ...fetchRequest(await createTopic(run), {}), sessionEpoch: 0 }
+      const { sessionId = 0 } = (await run.ask('Fetch', request, { from: 13 })) ?? {}
+      const next = { ...request, sessionId, sessionEpoch: 1 }
+      await run.ask('Fetch', next, { from: 13, line: run.line('open') })
     },
   },
   {

@@ -12,6 +12,7 @@ import { offsets } from './offsets.ts'
 import { quotas, throttles } from './quotas.ts'
 import { records, waitingFetch } from './records.ts'
 import { rights } from './rights.ts'
+import { sessions } from './sessions.ts'
 import { tools } from './tools.ts'
 import { topics } from './topics.ts'
 import { transactions } from './transactions.ts'
@@ -25,6 +26,7 @@ export const SEQUENCES: Readonly<Record<string, Sequence>> = {
   records,
   'hand-made frames': sendingFrames(({ differs }) => !differs),
   'a waiting fetch': waitingFetch,
+  'fetch sessions': sessions,
   offsets,
   groups,
   'timers of groups': groupTimers,

@@ -8,6 +8,7 @@ import { commitOffset, joinAlone } from '../../groups/calls.ts'
 import { ROOT } from '../../logins/issued.ts'
 import { logIn, MECHANISMS, USERS } from '../../logins/support.ts'
 import { createTopic, produce } from '../../model/calls.ts'
+import { Consumer } from '../../sessions/consumer.ts'
 import { call } from '../../support/kit.ts'
 import { WireClient } from '../../support/wire-client.ts'
 import { WireProducer } from '../../transactions/calls.ts'
@@ -57,6 +58,22 @@ export const CLIENT_LOADS: readonly KnownLoad[] = [
       const joined = await scrape.now(broker)
       assert.deepEqual(joined.by('group', 'group_lag', { topic: 'orders' }), { readers: 7 })
       assert.equal(joined.sum('rebalances_total'), 1)
+    },
+  },
+  {
+    title: 'fetch sessions count with their partitions, and those without room as refused',
+    metrics: ['fetch_sessions', 'fetch_session_partitions', 'refused_fetch_sessions_total'],
+    async run(scrape) {
+      const topics = { orders: { partitions: 100 } }
+      await using broker = await Broker.start({ topics, fetchSessionBytesMax: 30_000 })
+      using small = (await Consumer.connect(broker.address)).assign('orders', 7)
+      using large = (await Consumer.connect(broker.address)).assign('orders', 100)
+      for (const consumer of [small, large, small, large]) await consumer.poll()
+      const now = await scrape.now(broker)
+      assert.deepEqual(
+        this.metrics.map(name => now.sum(name)),
+        [1, 7, 2],
+      )
     },
   },
   {
