@@ -16,6 +16,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   endurance: ['three members on one shard of a billion extents, whose leader is killed', () => import('./endurance/suite.ts')],
   soak: ["the store's rates and memory under a long load", () => import('./soak/suite.ts')],
   broker: ['producers, consumers, starts and failovers, beside Apache Kafka', () => import('../broker/bench/suite.ts')],
+  size: ['the broker among 10 000 quiet partitions and 2000 clients, beside Apache Kafka', () => import('../broker/bench/size/suite.ts')],
   buckets: ['the CPU time of bytes to and from a real S3 server', () => import('../broker/bench/buckets/suite.ts')],
   peers: ['the broker beside Tansu on S3, and beside kfake in memory', () => import('../broker/bench/peers/suite.ts')],
   upkeep: ["producers' latency through a broker's upkeep, on a large store", () => import('../broker/bench/upkeep/suite.ts')],

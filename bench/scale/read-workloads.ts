@@ -20,10 +20,10 @@ const timesLmdb = (must: number, aim: number): Target => ({
 
 /** For uniform offsets in the reference store, by call. */
 const DEFAULT_TARGETS: Readonly<Record<string, Target>> = {
-  [LOOKUPS.sync]: timesLmdb(3, 1),
-  [LOOKUPS.columns]: timesLmdb(3.5, 1),
-  [LOOKUPS.many]: timesLmdb(4, 1.5),
-  [LOOKUPS.one]: timesLmdb(12, 6),
+  [LOOKUPS.sync]: timesLmdb(1, 0.5),
+  [LOOKUPS.columns]: timesLmdb(1.15, 0.5),
+  [LOOKUPS.many]: timesLmdb(1.6, 0.8),
+  [LOOKUPS.one]: timesLmdb(5, 2),
 }
 
 /** Gives Waymark's cases their target. */

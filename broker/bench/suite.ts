@@ -3,9 +3,8 @@ import { AGAINST_FLAG } from '../../bench/harness/against.ts'
 import { path, toggle } from '../../bench/harness/flags.ts'
 import { machine } from '../../bench/harness/machine.ts'
 import { defineSuite, HUGE_PAGES, type Run } from '../../bench/harness/suite.ts'
-import { kafkaVersion, whyNoKafka } from '../test/kafka/apache-kafka.ts'
 import { GET_MS, PUT_MS } from './brokers/simulated-s3.ts'
-import { KAFKA, KafkaPeer } from './brokers/subjects.ts'
+import { findKafka } from './brokers/subjects.ts'
 import type { LoadGenerator } from './clients/load.ts'
 import { ownGenerator } from './clients/own-generator.ts'
 import { rdkafka } from './clients/rdkafka.ts'
@@ -70,8 +69,6 @@ const OTHERS: Workloads = {
 }
 const WORKLOADS = Object.entries({ ...BESIDE_KAFKA, ...OTHERS })
 const SETTINGS = `1 shard each, defaults; S3 is memory with ${PUT_MS} ms a PUT, ${GET_MS} ms a GET`
-const KAFKA_SETTINGS =
-  'one node (killed: three), the JVM options of its start script; syncs by flush.messages=1'
 
 export const suite = defineSuite({
   workloads: Object.fromEntries(WORKLOADS.map(([name, [title]]) => [name, title])),
@@ -127,11 +124,4 @@ async function findGenerator(run: Run): Promise<LoadGenerator> {
     run.lacks('rdkafka_performance', (error as Error).message)
     return ownGenerator
   }
-}
-
-function findKafka(run: Run): KafkaPeer | undefined {
-  const whyNot = process.platform === 'linux' ? whyNoKafka() : 'the comparison needs Linux'
-  if (whyNot !== undefined) return void run.lacks(KAFKA, whyNot)
-  run.uses({ name: KAFKA, version: kafkaVersion(), settings: KAFKA_SETTINGS })
-  return new KafkaPeer(run.directory, run.isSmall)
 }

@@ -16,7 +16,7 @@ import { skipFor } from './peers.ts'
 
 const CASES = {
   ...{ produce: 2, 'produce-small': 1, 'events-lz4': 1, consume: 1, backlog: 2 },
-  ...{ 'small-backlog': 2, latency: 5, producers: 3, start: 3, 'test-calls': 6 },
+  ...{ 'small-backlog': 3, latency: 5, producers: 3, start: 3, 'test-calls': 6 },
   ...{ txn: 2, 'txn-older': 2, 'txn-produce': 3, 'txn-commit': 1, 'txn-consume': 2 },
   ...{ killed: 1, restore: 1, replica: 2, 'levelled-produce': 2, levelling: 2 },
   ...{ 'fast-latency': 2, 'fast-produce': 1, compaction: 1, groups: 3, tls: 2, logins: 3 },
@@ -32,6 +32,15 @@ test('the small mode runs every case, checks answers and leaves nothing behind',
     assert.ok(median > 0 && Number.isFinite(median), variant)
     assert.ok(stdout.includes(variant), variant)
   }
+})
+
+test('the suite size runs every case, and a session saves bytes', async () => {
+  const { figures } = await benchSmall(['size', '--alone'])
+  assert.deepEqual(casesOf(figures), { follow: 4, merge: 2, compact: 2, storm: 1 })
+  assert.deepEqual(targetsWithoutValue(figures), [])
+  const [inSession, full] = figures.map(({ details = {} }) => details['bytes on the wire'])
+  assert.ok(inSession < 1000 && full > 1000, `${inSession} and ${full} bytes`)
+  assert.equal(figures.at(-1)?.details?.['clients that failed'], 0)
 })
 
 test('rdkafka_performance is used, or said to be missing', async () => {

@@ -59,6 +59,10 @@ export interface ProcessStatus {
   readonly mainCpuMs?: number | undefined
   /** Bytes that it has given to write(), for files and sockets. Only for it, on Linux. */
   readonly writtenBytes?: number | undefined
+  /** The longest stall of its main thread since watchStalls(), in CPU time. */
+  readonly longestStallMs?: number
+  /** The sum of its shards' terms, after watchStalls(). */
+  readonly terms?: number
   readonly residentBytes: number
   /** The most since the process began. */
   readonly peakResidentBytes: number
@@ -101,6 +105,16 @@ export class BrokerProcess implements AsyncDisposable {
 
   metrics(): Promise<string> {
     return this.#child.ask('metrics')
+  }
+
+  /** Needs Linux. */
+  watchStalls(): Promise<ProcessStatus> {
+    return this.#child.ask('watch')
+  }
+
+  /** Runs all maintenance that the next hour would bring. */
+  async level(): Promise<void> {
+    await this.#child.ask('level')
   }
 
   /** From now on no put to a stoppable bucket ends. */

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { addressText } from '../../../src/main/net/options.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { createTopic, metadataOf, until } from '../../test/support/wire-client.ts'
-import { BrokerProcess, type Launch } from './broker-process.ts'
+import { BrokerProcess, type BrokerSettings, type Launch } from './broker-process.ts'
 
 export const BROKERS = 3
 /** The small mode runs beside other tests, and the load generator fails when a leader changes. */
@@ -27,6 +27,7 @@ export class ProcessCluster implements AsyncDisposable {
   static async start(
     launch: Launch & { readonly isSmall: boolean },
     bucket: 'directory' | 'far' = 'directory',
+    settingsOf: (index: number) => Pick<BrokerSettings, 'listeners'> = () => ({}),
   ): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(launch.directory, 'cluster-'))
     const ports = await freePorts(BROKERS)
@@ -38,7 +39,13 @@ export class ProcessCluster implements AsyncDisposable {
     const brokers = await Promise.all(
       members.map(({ nodeId, ...listen }) => {
         const metastore = { ...near, cluster: { ...shared, nodeId, listen } }
-        const settings = { bucket, farDirectory, shards: BROKERS, metastore }
+        const settings = {
+          bucket,
+          farDirectory,
+          shards: BROKERS,
+          metastore,
+          ...settingsOf(nodeId - 1),
+        }
         return BrokerProcess.start({ ...launch, directory }, settings)
       }),
     )

@@ -8,6 +8,8 @@ import { StoppableObjectStore } from './stoppable-object-store.ts'
 
 let broker: Broker | undefined
 let stoppable: StoppableObjectStore
+let longestStallMs = 0
+let stallTimer: NodeJS.Timeout | undefined
 
 /** @returns the broker's address */
 async function start(settings: BrokerSettings): Promise<string> {
@@ -48,12 +50,30 @@ function writtenBytes(): number | undefined {
   return Number(/^wchar: (\d+)/m.exec(readFileSync('/proc/self/io', 'latin1'))?.[1])
 }
 
+function watchStalls(): void {
+  let last = mainCpuMs()
+  longestStallMs = 0
+  stallTimer = setInterval(() => {
+    const now = mainCpuMs()
+    longestStallMs = Math.max(longestStallMs, now - last)
+    last = now
+  }, 1)
+}
+
+function terms(): number {
+  const { store } = broker ?? {}
+  const shards = [...new Array(store?.shardCount ?? 0).keys()]
+  return shards.reduce((sum, shard) => sum + (store?.leaderOf(shard)?.term ?? Number.NaN), 0)
+}
+
 function status(): ProcessStatus {
   const { user, system } = process.cpuUsage()
   return {
     cpuMs: (user + system) / 1000,
     mainCpuMs: process.platform === 'linux' ? mainCpuMs() : undefined,
     writtenBytes: writtenBytes(),
+    longestStallMs,
+    ...(stallTimer && { terms: terms() }),
     residentBytes: process.memoryUsage.rss(),
     peakResidentBytes: process.resourceUsage().maxRSS * 1024,
   }
@@ -62,6 +82,8 @@ function status(): ProcessStatus {
 async function close(): Promise<void> {
   const open = broker
   broker = undefined
+  clearInterval(stallTimer)
+  stallTimer = undefined
   await open?.close()
 }
 
@@ -70,6 +92,8 @@ async function answer(message: BrokerSettings | string): Promise<unknown> {
   if (typeof message === 'object') return await start(message)
   if (message === 'metrics') return await broker?.metrics()
   if (message === 'stop') stoppable.isStopped = true
+  if (message === 'watch') watchStalls()
+  if (message === 'level') await broker?.advanceTime(3_600_000)
   if (message === 'close') await close()
   return status()
 }

@@ -2,11 +2,14 @@
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import type { Run } from '../../../bench/harness/suite.ts'
 import {
   ApacheKafka,
   type KafkaSettings,
+  kafkaVersion,
   QUICK_JVM,
   STOCK_JVM,
+  whyNoKafka,
 } from '../../test/kafka/apache-kafka.ts'
 import { createTopic, deleteTopic } from '../../test/support/wire-client.ts'
 import {
@@ -19,6 +22,8 @@ import {
 export const KAFKA = 'Apache Kafka'
 export const AS_IT_COMES = 'as it comes'
 export const SYNCING = 'syncs each write'
+const KAFKA_SETTINGS =
+  'one node (killed: three), the JVM options of its start script; syncs by flush.messages=1'
 /** The unit of the times in /proc, on all common builds of Linux. */
 const TICK_MS = 10
 
@@ -28,6 +33,8 @@ export interface Running {
   /** Creates an empty topic. @returns its name */
   newTopic(use: 'measured' | 'warm-up', partitions: number): Promise<string>
   status(): Promise<ProcessStatus>
+  /** Runs all maintenance that the next hour would bring. Only this project's broker has it. */
+  level?(): Promise<unknown>
   close(keepsFiles: boolean): Promise<void>
 }
 
@@ -51,6 +58,7 @@ export function ownBroker(
       address: broker.address,
       newTopic: (use, partitions) => createTopic(broker.address, use, partitions).then(() => use),
       status: () => broker.status(),
+      level: () => broker.level(),
       close: keepsFiles => broker.close(keepsFiles),
     }
   }
@@ -111,6 +119,13 @@ export class KafkaPeer {
     }
     return { store: KAFKA, name, open }
   }
+}
+
+export function findKafka(run: Run): KafkaPeer | undefined {
+  const whyNot = process.platform === 'linux' ? whyNoKafka() : 'the comparison needs Linux'
+  if (whyNot !== undefined) return void run.lacks(KAFKA, whyNot)
+  run.uses({ name: KAFKA, version: kafkaVersion(), settings: KAFKA_SETTINGS })
+  return new KafkaPeer(run.directory, run.isSmall)
 }
 
 /** Kafka leaves its writes to the system, which must not do them while a case is measured. */

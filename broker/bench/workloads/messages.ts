@@ -10,7 +10,7 @@
  * - events-lz4, events-snappy, events-zstd: the same with compressed events in JSON. codecs: the
  *   broker's CPU time for such events, against gzip. Java's clients write framed snappy.
  * - consume: from the cache of the newest records. backlog: extents of 8 MiB from the bucket.
- *   small-backlog: one message in each object.
+ *   small-backlog: one message in each object, and the same after levelling.
  * - latency, producers: 1000 requests a second on one connection or on eight. The bench's own
  *   generator sends them: rdkafka_performance spins while it waits.
  * - levelled-produce: small batches with upkeep every second, against `levelling: false`.
@@ -105,18 +105,22 @@ export function backlog(context: BenchContext): Variant[] {
 /** A longer backlog of another topic warms the broker. The time begins with the first fetch. */
 export function smallBacklog(context: BenchContext): Variant[] {
   const [messages, warmUps] = context.isSmall ? [10, 10] : [1000, 4000]
-  return withoutTailCache(context, LONE_BATCHES).map(subject =>
+  const caseOn = (subject: Subject, isLevelled = false): Variant =>
     caseOf(subject, {
       name: 'batches of 1 message',
       partitions: 1,
-      async prepare(topic, warmUp) {
+      async prepare(topic, warmUp, broker) {
         await ownGenerator.produce({ ...SINGLE, ...warmUp, messages: warmUps })
         await ownGenerator.produce({ ...SINGLE, ...topic, messages })
         await ownGenerator.consume({ ...warmUp, messages: warmUps })
+        if (isLevelled) await broker.level?.()
       },
       run: topic => ownGenerator.consume({ ...topic, messages }),
-    }),
-  )
+    })
+  const upkeep = { intervalMs: 3_600_000, levelling: true }
+  const settings = { ...NO_TAIL_CACHE, ...LONE_BATCHES, upkeep }
+  const levelled = caseOn(onDirectory(context, ', levelled', settings), true)
+  return [...withoutTailCache(context, LONE_BATCHES).map(subject => caseOn(subject)), levelled]
 }
 
 export function oneProducer(context: BenchContext): Variant[] {
@@ -170,7 +174,7 @@ interface Load {
   readonly name: string
   readonly partitions: number
   readonly messageBytes?: number
-  prepare?(topic: Topic, warmUp: Topic): Promise<unknown>
+  prepare?(topic: Topic, warmUp: Topic, broker: Running): Promise<unknown>
   run(topic: Topic): Promise<LoadResult>
 }
 
@@ -189,7 +193,7 @@ function caseOf(subject: Subject, load: Load): Variant {
     async prepare() {
       broker = await subject.open()
       topics = [await newTopic('measured'), await newTopic('warm-up')]
-      await load.prepare?.(...topics)
+      await load.prepare?.(...topics, broker)
       if (subject.store !== undefined) await syncDisks()
     },
     async run(answers): Promise<Round> {
