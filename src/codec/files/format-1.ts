@@ -39,7 +39,7 @@ export function parseFormat1(bytes: Uint8Array): Format1File | undefined {
 export function needsMigration(file: string): MetastoreError {
   return invalidRequest(
     `${file} has data format 1, of version 0.1.0, and is not migrated yet: start a node of its ` +
-      'cluster with this version, or run "waymark migrate" (docs/run/upgrade.md)',
+      'cluster with this version, or run "waymark migrate" (docs/run/upgrade-older.md)',
     { file, dataFormat: 1 },
   )
 }

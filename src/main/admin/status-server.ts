@@ -1,5 +1,5 @@
 /**
- * The HTTP port of a node: the status page, metrics and probes (docs/run/cluster.md).
+ * The HTTP port of a node: the status page, metrics and probes (docs/run/metrics.md).
  *
  * Invariants:
  *  - No request changes the store, and no answer has rows or secrets. Only a broker's front
@@ -133,7 +133,7 @@ export const checkStatusOptions: Check<CheckedStatusOptions> = object(FIELDS)
 
 /**
  * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
- * (docs/run/cluster.md). The port closes with the store, and keeps the process running until then.
+ * (docs/run/metrics.md). The port closes with the store, and keeps the process running until then.
  * @param store the promise of a store that is still opening lets the port answer probes meanwhile.
  *   The call then resolves when the store is open, and rejects if that fails
  * @param front a page of your own, shown in front of the store's

@@ -1,4 +1,4 @@
-/** `waymark migrate`: for a bucket with data of version 0.1.0 (docs/run/upgrade.md). */
+/** `waymark migrate`: for a bucket with data of version 0.1.0 (docs/run/upgrade-older.md). */
 import { type Command, Option } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
 import { checkUuid } from '../base/checks.ts'

@@ -1,6 +1,6 @@
 /**
  * What open(), restore() and ReadReplica.open() do when they meet data format 1, that of version
- * 0.1.0 (docs/run/upgrade.md). This folder is loaded only then.
+ * 0.1.0 (docs/run/upgrade-older.md). This folder is loaded only then.
  */
 import { tailPrefix } from '../../codec/bucket/bucket-layout.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'

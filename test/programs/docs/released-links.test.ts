@@ -1,8 +1,9 @@
 /**
  * Goal: the pages and sections that a released version names in its messages, alerts, deployment
  * files and comments still exist, because its users follow those references into the newest manual.
- * Method: a list of all such references in 0.5.0. To rename one of these headings, keep its old
- * anchor beside it as `<a id="old-name"></a>`.
+ * Method: a list of all such references in 0.5.0 and 0.6.0. A page that is named
+ * for a topic which has moved keeps an anchor, with a link to the new place.
+ * To rename one of these headings, keep its old anchor beside it as `<a id="old-name"></a>`.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -11,7 +12,7 @@ import { test } from 'node:test'
 import { anchorsOf } from './links.ts'
 
 /** Each page below `docs`, with the anchors of the sections that are named. */
-const NAMED_IN_0_5_0: Record<string, readonly string[]> = {
+const NAMED: Record<string, readonly string[]> = {
   'broker/features.md': [],
   'broker/options.md': [],
   'broker/security.md': [],
@@ -30,25 +31,25 @@ const NAMED_IN_0_5_0: Record<string, readonly string[]> = {
     'the-admin-port',
     'the-log',
   ],
-  'inside/replication.md': ['connections', 'groups-that-rest'],
+  'inside/replication.md': ['connections', 'groups-that-rest', 'quiescence-of-idle-groups'],
   'inside/storage.md': ['flush', 'garbage-collection', 'readers', 'relatives', 'tail-shipping'],
   'reference/metrics.md': [],
   'run/buckets.md': [],
-  'run/cluster.md': [],
+  'run/cluster.md': ['the-status-page'],
   'run/commands.md': [],
   'run/deploy.md': [],
   'run/metrics.md': [],
   'run/restore.md': [],
   'run/sizing.md': [],
-  'run/upgrade.md': [],
+  'run/upgrade.md': ['from-010'],
   'store/calls.md': [],
   'store/errors.md': [],
   'store/guide.md': [],
   'store/options.md': [],
 }
 
-test('the pages and sections that 0.5.0 names still exist', () => {
-  const missing = Object.entries(NAMED_IN_0_5_0).flatMap(([page, named]) => {
+test('the pages and sections that earlier releases name still exist', () => {
+  const missing = Object.entries(NAMED).flatMap(([page, named]) => {
     const anchors = anchorsOf(
       readFileSync(join(import.meta.dirname, '../../../../docs', page), 'utf8'),
     )
