@@ -69,7 +69,7 @@ const app = await Application.bootstrapWithPlugins({
   excludeExternals: true,
   excludeProtected: true,
   // It has only a deprecated name of 0.1.0.
-  intentionallyNotExported: ['OldShardOption'],
+  intentionallyNotExported: ['OldShardOption', 'Fields'],
   sort: ['kind', 'static-first', 'alphabetical-ignoring-documents'],
   router: 'module',
   flattenOutputFiles: true,

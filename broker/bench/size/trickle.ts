@@ -27,8 +27,8 @@ export const COMPACT_PUTS = 'PUTs to compact a partition'
 export const DOLLARS = 'dollars a month'
 const PRICES = { get: 0.4e-6, put: 5e-6 }
 const MONTH_MINUTES = 30 * 24 * 60
-/** A log is compacted when its oldest dirty record is an hour old. */
-const MINUTES = { merge: 60, compact: 70 }
+/** A log is compacted when the newest record of its first dirty extent is an hour old. */
+const MINUTES = { merge: 60, compact: 130 }
 const MINUTES_A_RECORD = 3
 const UPLOADS_A_MINUTE = 2
 const KEYS = 3
@@ -130,6 +130,7 @@ async function round(
     await sleep(Math.max(0, startedAt + (step * minuteMs) / UPLOADS_A_MINUTE - performance.now()))
   }
   const elapsedMs = performance.now() - startedAt
+  if (workload === 'compact' && compactions === 0) throw new Error('no partition was compacted')
 
   const [gather, merge, repack, compact] = ['gather', 'merge', 'repack', 'compact'].map(rule =>
     objectStore.of(rule),
@@ -143,8 +144,8 @@ async function round(
           [READ_BYTES]: sum(rules.map(({ readBytes }) => readBytes)) / produced.bytes,
         }
       : {
-          [COMPACT_GETS]: compact.get / Math.max(1, compactions),
-          [COMPACT_PUTS]: compact.put / Math.max(1, compactions),
+          [COMPACT_GETS]: compact.get / compactions,
+          [COMPACT_PUTS]: compact.put / compactions,
           compactions,
         }
   const details = {
