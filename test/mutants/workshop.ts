@@ -55,7 +55,9 @@ export class Workshop {
     const omitted = SOURCES.map(folder => join(build, folder))
     const filter = (path: string): boolean => !omitted.includes(path) && !path.endsWith('.map')
     const options = { recursive: true, verbatimSymlinks: true, filter }
-    for (const part of COPIED) fs.cpSync(join(build, part), join(workshop.folder, part), options)
+    for (const part of fs.readdirSync(build).filter(name => COPIED.includes(name))) {
+      fs.cpSync(join(build, part), join(workshop.folder, part), options)
+    }
     const files = SOURCES.flatMap(folder =>
       fs
         .readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })

@@ -29,7 +29,7 @@ export function memoryWarning(
   }
   const advice = `${problem}. Raise the limit, or set memoryBytesMax to ${mib * MIB} (${mib} MiB)`
   if (overruledBytes === 0) return advice
-  return `${advice}, without cacheBytesMax, readCacheBytesMax, pendingBytesMax and fetchSessionBytesMax`
+  return `${advice}, without cacheBytesMax, readCacheBytesMax and pendingBytesMax`
 }
 
 function sumOf(shares: MemoryShares): number {

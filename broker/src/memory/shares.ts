@@ -18,8 +18,6 @@ export interface MemoryShares extends StoreShares {
   readonly answerBytes: number
   /** Answers that describe topics, groups or configs, until clients have read them. */
   readonly descriptionBytes: number
-  /** The partitions of fetch sessions. */
-  readonly sessionBytes: number
   /** The one job of upkeep that runs. */
   readonly upkeepBytes: number
   /** Consumer groups and their members. */
@@ -30,10 +28,7 @@ export interface MemoryShares extends StoreShares {
 
 /** The options that overrule a share. */
 type Overrides = Partial<
-  Record<
-    'cacheBytesMax' | 'readCacheBytesMax' | 'pendingBytesMax' | 'fetchSessionBytesMax',
-    number | undefined
-  >
+  Record<'cacheBytesMax' | 'readCacheBytesMax' | 'pendingBytesMax', number | undefined>
 >
 
 export function sharesOf(memoryBytesMax: number, given: Overrides = {}): MemoryShares {
@@ -48,7 +43,6 @@ export function sharesOf(memoryBytesMax: number, given: Overrides = {}): MemoryS
     requestBytes: sixtyFourths(3),
     answerBytes: given.pendingBytesMax ?? sixtyFourths(8),
     descriptionBytes: sixtyFourths(1),
-    sessionBytes: given.fetchSessionBytesMax ?? sixtyFourths(2),
     upkeepBytes: sixtyFourths(8),
     ...storeSharesOf(memoryBytesMax),
     groupBytes: sixtyFourths(2),

@@ -150,8 +150,9 @@ export async function openParts(
   const onTurn = (begunAt: number): void => void counts.turns.addSince(begunAt)
   TURNS.watchers.add(onTurn)
   ends.add(() => TURNS.watchers.delete(onTurn))
-  const { sessionBytes } = options.memory
-  const fetchSessions = sessionBytes > 0 ? new FetchSessions(sessionBytes) : undefined
+  const lend = (sizeBytes: number): void => (source ?? logs).extents.lendCache(sizeBytes)
+  const { fetchSessionBytesMax: sessionBytes } = options
+  const fetchSessions = sessionBytes > 0 ? new FetchSessions(sessionBytes, lend) : undefined
   if (fetchSessions !== undefined) counts.memory.set('fetch_sessions', fetchSessions)
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },

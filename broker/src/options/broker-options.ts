@@ -155,7 +155,7 @@ export interface BrokerOptions {
   /**
    * The memory of all incremental fetch sessions (KIP-227), which take 384 bytes for a partition.
    * A consumer whose session does not fit names all its partitions in each fetch. 0 turns sessions
-   * off. Default: a 32nd of memoryBytesMax.
+   * off. The read cache lends this memory, up to half of its size. Default: memoryBytesMax / 32.
    */
   fetchSessionBytesMax?: number
   /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
@@ -303,7 +303,6 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     cacheBytesMax: CACHE_BYTES(options.cacheBytesMax, 'cacheBytesMax'),
     readCacheBytesMax: CACHE_BYTES(options.readCacheBytesMax, 'readCacheBytesMax'),
     pendingBytesMax: PENDING_BYTES(options.pendingBytesMax, 'pendingBytesMax'),
-    fetchSessionBytesMax: CACHE_BYTES(options.fetchSessionBytesMax, 'fetchSessionBytesMax'),
   })
   const checked = fieldsCheck(options, memory, onFlaw)(options, 'options')
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
@@ -364,7 +363,7 @@ function fieldsCheck(options: BrokerOptions, memory: MemoryShares, onFlaw: OnFla
     cacheBytesMax: written(CACHE_BYTES.form, () => memory.tailCacheBytes),
     readCacheBytesMax: written(CACHE_BYTES.form, () => memory.readCacheBytes),
     pendingBytesMax: written(PENDING_BYTES.form, () => memory.produceBytes),
-    fetchSessionBytesMax: written(CACHE_BYTES.form, () => memory.sessionBytes),
+    fetchSessionBytesMax: withDefault(Math.floor(memoryBytesMax / 32), size(0)),
     requestBytesMax: withDefault(defaultRequestBytes(memoryBytesMax), size(1024)),
     connectionsMax: withDefault(defaultConnections(memoryBytesMax), integer(1)),
     checkThreads: withDefault(checkThreads, integer(0, CHECK_THREADS_MAX)),

@@ -1,6 +1,6 @@
 /**
  * Reads the next extents of a search side by side, with one GET for those that lie near each other.
- * It begins with one extent and then takes more and more, so a search that ends early wastes little.
+ * It begins with one extent and then takes ever more, so a search that ends early wastes little.
  *
  * Invariants
  *  1. It holds one window of extents at a time, of at most WINDOW_BYTES_MAX.

@@ -29,13 +29,16 @@ export class FetchSessions {
   /** The sessions that were not begun, or have ended, for lack of memory. */
   refusedCount = 0
   #usedBytes = 0
+  readonly #onResize: (usedBytes: number) => void
   /** By connection. */
   readonly #kept = new Map<object, Kept>()
   /** It runs only while there are sessions. */
   #idleTimer: Timer | undefined
 
-  constructor(bytesMax: number) {
+  /** @param onResize makes room for the sessions elsewhere in the broker's memory */
+  constructor(bytesMax: number, onResize: (usedBytes: number) => void) {
     this.bytesMax = bytesMax
+    this.#onResize = onResize
   }
 
   get count(): number {
@@ -78,7 +81,10 @@ export class FetchSessions {
     this.#usedBytes += session.sizeBytes - kept.sizeBytes
     kept.sizeBytes = session.sizeBytes
     this.#idleTimer ??= clock.setInterval(() => this.endIdle(), IDLE_MS).unref()
-    if (this.#usedBytes <= this.bytesMax) return true
+    if (this.#usedBytes <= this.bytesMax) {
+      this.#onResize(this.#usedBytes)
+      return true
+    }
     this.refusedCount++
     this.end(connection)
     return false
@@ -102,6 +108,7 @@ export class FetchSessions {
     if (kept === undefined) return
     this.#kept.delete(connection)
     this.#usedBytes -= kept.sizeBytes
+    this.#onResize(this.#usedBytes)
     void inTurns(kept.session.ending())
     if (this.#kept.size > 0) return
     clock.clear(this.#idleTimer)

@@ -7,9 +7,11 @@ import { type TestContext, test } from 'node:test'
 import { Metastore } from 'waymark'
 import { Broker } from '../../src/index.ts'
 import { Logs } from '../../src/log/logs.ts'
+import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { FetchSessions } from '../../src/sessions/fetch-sessions.ts'
 import { Scrape } from '../metrics/scrape.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { call, until } from '../support/kit.ts'
 import { createTopic, deleteTopic } from '../support/wire-client.ts'
 import { bytesOf, Consumer } from './consumer.ts'
@@ -177,6 +179,31 @@ test('beyond their memory, clients get full fetches', async () => {
   assert.deepEqual([(await first.poll()).size, first.session.id], [400, 0])
   await second.settle()
   assert.equal((await sessionsOf(broker, 1)).sum('refused_fetch_sessions_total'), 3)
+})
+
+test('sessions borrow their memory from the read cache, and give it back', async t => {
+  const lend = t.mock.method(PieceCache.prototype, 'lend')
+  await using broker = await Broker.start({ topics: { a: { partitions: 200 } } })
+  const consumer = await quiet(broker, 'a', 200)
+  const usedBytes = (await sessionsOf(broker, 1)).sum('memory_bytes', { share: 'fetch_sessions' })
+  const cache = lend.mock.calls[0].this as PieceCache
+  assert.ok(usedBytes > 0)
+  assert.equal(cache.sizeBytesMax, 2 ** 27 - usedBytes)
+  consumer[Symbol.dispose]()
+  await sessionsOf(broker, 0)
+  assert.equal(cache.sizeBytesMax, 2 ** 27)
+})
+
+test('a read cache that lends memory evicts pieces, and keeps half of its share', () => {
+  const get = () => new Promise<never>(() => {})
+  const cache = new PieceCache({ objects: { get } } as never, 40_000, newBuffers())
+  const rangeOf = (i: number) => ({ objectId: `${i}`, position: 0, sizeBytes: 9000 })
+  const kept = () => [0, 1, 2, 3].filter(i => cache.find(rangeOf(i)) !== undefined)
+  for (let i = 0; i < 4; i++) cache.read(rangeOf(i), 'topic', false)
+  cache.lend(10_000)
+  assert.deepEqual(kept(), [1, 2, 3])
+  cache.lend(40_000)
+  assert.deepEqual(kept(), [2, 3])
 })
 
 test('a limit of 0 turns sessions off', async () => {

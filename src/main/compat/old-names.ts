@@ -1,7 +1,7 @@
 /**
  * The names of version 0.1.0, which called a shard a partition or a domain. Programs that use them
- * keep working (docs/run/upgrade-older.md). The rest of the code knows only the present names: the public
- * calls translate their options and results by these functions.
+ * keep working (docs/run/upgrade-older.md). The rest of the code knows only the present names: the
+ * public calls translate their options and results by these functions.
  */
 import type * as api from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'

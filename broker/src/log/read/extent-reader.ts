@@ -35,6 +35,11 @@ export class ExtentReader {
     this.#logger = logger
   }
 
+  /** See PieceCache.lend(). */
+  lendCache(sizeBytes: number): void {
+    this.#pieces.lend(sizeBytes)
+  }
+
   /**
    * Reads the whole extent, or the one that has replaced it.
    * @param offset if the extent is damaged, the intact batches around this offset are enough

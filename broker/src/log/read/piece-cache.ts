@@ -45,10 +45,11 @@ export interface Piece extends ObjectRange {
 }
 
 export class PieceCache {
-  readonly sizeBytesMax: number
   readonly buffers: BufferPool
   readonly #store: Pick<ReadReplica, 'objects'>
   readonly #counts: Counts
+  readonly #shareBytes: number
+  #lentBytes = 0
   /** The piece that was used last comes last. */
   readonly #pieces = new Set<Piece>()
   readonly #byObject = new Map<string, Set<Piece>>()
@@ -65,12 +66,22 @@ export class PieceCache {
   ) {
     this.#store = store
     this.buffers = buffers
-    this.sizeBytesMax = sizeBytesMax
+    this.#shareBytes = sizeBytesMax
     this.#counts = counts
     counts.memory.set('extent_cache', {
       bytesMax: sizeBytesMax,
       usedBytes: () => this.#cachedBytes,
     })
+  }
+
+  get sizeBytesMax(): number {
+    return this.#shareBytes - this.#lentBytes
+  }
+
+  /** Leaves so many bytes of the cache's share to another part, but half of it at most. */
+  lend(sizeBytes: number): void {
+    this.#lentBytes = Math.min(sizeBytes, Math.floor(this.#shareBytes / 2))
+    this.#evict()
   }
 
   get isClosed(): boolean {
@@ -128,11 +139,15 @@ export class PieceCache {
     this.#byObject.set(objectId, (this.#byObject.get(objectId) ?? new Set<Piece>()).add(piece))
     this.#cachedBytes += sizeBytes + PIECE_BYTES
     if (isAhead) this.#unusedBytes += sizeBytes + PIECE_BYTES
+    this.#evict()
+    return piece
+  }
+
+  #evict(): void {
     for (const oldest of this.#pieces) {
-      if (this.#cachedBytes <= this.sizeBytesMax || oldest === piece) break
+      if (this.#cachedBytes <= this.sizeBytesMax || this.#pieces.size === 1) break
       this.remove(oldest)
     }
-    return piece
   }
 
   /** See backlog-window.ts. */
