@@ -35,6 +35,8 @@ const FIXED = {
   acks: 1,
   records: [batchBytes()],
   maxWaitMs: 0,
+  // A random epoch would continue a fetch session that does not exist.
+  sessionEpoch: 0,
   sessionTimeoutMs: 0,
   validateOnly: true,
   allowAutoTopicCreation: false,
