@@ -1,4 +1,4 @@
-/** Many topics of one size, which are created, counted and deleted with one request. */
+/** Many topics of one size, which are created, counted and deleted together. */
 import { addressText } from '../../../src/main/net/options.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { entryOf } from '../../test/history/collections.ts'
@@ -18,6 +18,8 @@ export interface Place {
   readonly leader: string | undefined
 }
 
+/** Apache Kafka rejects a request with 10 000 partitions. */
+const CREATED_AT_ONCE = 5000
 const TIMEOUT = { timeoutMs: 60_000 }
 
 export function namesOf({ topics }: Shape): string[] {
@@ -32,10 +34,12 @@ export async function createAll(address: string, shape: Shape): Promise<void> {
     configs: [],
   }
   const topics = namesOf(shape).map(name => ({ name, ...rest }))
-  const answer = await withClient(address, client =>
-    client.call('CreateTopics', 4, { topics, validateOnly: false, ...TIMEOUT }),
-  )
-  for (const { errorCode } of answer.topics) check(errorCode)
+  const step = Math.ceil(CREATED_AT_ONCE / shape.partitions)
+  for (let at = 0; at < topics.length; at += step) {
+    const request = { topics: topics.slice(at, at + step), validateOnly: false, ...TIMEOUT }
+    const answer = await withClient(address, client => client.call('CreateTopics', 4, request))
+    for (const { errorCode } of answer.topics) check(errorCode)
+  }
 }
 
 export async function deleteAll(address: string, shape: Shape): Promise<void> {

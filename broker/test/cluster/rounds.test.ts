@@ -4,8 +4,9 @@
  * @slow
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { Leadership } from '../../src/cluster/leadership.ts'
+import { GroupsPartition } from '../../src/groups/groups-partition.ts'
 import type { Broker, BrokerOptions } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { registryOf } from '../../src/topics/home.ts'
@@ -18,6 +19,9 @@ const REQUESTS = 200
 /** Election timeouts. With the second ones, broker 1 never steps down by itself. */
 const STEADY = [3000, 3000, 3000]
 const STUBBORN = [600_000, 1000, 1000]
+
+// A new leader's timer looks for silent group members, with 64 rounds that belong to no request.
+mock.method(GroupsPartition.prototype, 'endSessions', async () => 0)
 
 async function list(client: WireClient, partitionIndex = 0, timestamp = -1, name = 'topic') {
   const topics = [{ name, partitions: [{ ...END, partitionIndex, timestamp }] }]

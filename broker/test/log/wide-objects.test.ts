@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { LeaderChange, Metastore } from 'waymark'
 import { nextTurn } from 'waymark/internal'
-import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import { WAKING_MAX } from '../../src/base/waking.ts'
@@ -24,7 +23,7 @@ import { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { batchBytes, newBatch } from '../batches.ts'
 import { newBuffers } from '../support/buffers.ts'
 import { newMeter, range } from './meter.ts'
-import { openStorage, type Storage, TOPIC_ID } from './storage.ts'
+import { openStorage, type Storage, TOPIC_ID, withCalls } from './storage.ts'
 
 const CLOUD = { objectBatchesMax: Number.POSITIVE_INFINITY }
 const WIDE = 8 * STEP_ITEMS
@@ -91,12 +90,24 @@ test('objects that are full by their batches share a commit', async () => {
     commits.push(request.objects.length)
     return storage.store.addObjects(request, options)
   }
-  const all = await openAll(storage.newLogs({}, { addObjects }), 4000)
-  const first = storage.bucket.hold({ ...RECORD_PUTS, times: 1 })
+  // Uploads end in any order, so the response for the lowest id is held back.
+  const held = new Map<string, () => void>()
+  let uploaded = 0
+  const put: Metastore['objects']['put'] = async (id, ...rest) => {
+    const result = await storage.store.objects.put(id, ...rest)
+    await new Promise<void>(resolve => {
+      held.set(id, resolve)
+      uploaded++
+      for (const later of [...held.keys()].sort().slice(1)) held.get(later)?.()
+    })
+    return result
+  }
+  const objects = withCalls(storage.store.objects, { put })
+  const all = await openAll(storage.newLogs({}, { addObjects, objects }), 4000)
   const appends = all.map(log => log.append(newBatch(IDEMPOTENT)))
-  const stored = async () => (await storage.bucket.list('object/')).objects.length
-  await until('the later objects are uploaded', async () => (await stored()) === 3)
-  first.end()
+  await until('all objects are uploaded', () => uploaded === 4)
+  await nextTurn()
+  for (const respond of held.values()) respond()
   await Promise.all(appends)
   assert.deepEqual(commits, [4])
 })

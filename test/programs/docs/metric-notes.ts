@@ -69,8 +69,8 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
   waymark_broker_objects: 'In the shards that this broker leads',
   waymark_broker_memory_bytes:
     '[The shares](../broker/options.md#memory) are `tail_cache`, `extent_cache`, `produce`, ' +
-    '`requests`, `answers`, `descriptions`, `groups`, `producers`, `unsettled` and `upkeep`. ' +
-    'Full caches are normal',
+    '`requests`, `answers`, `descriptions`, `groups`, `producers`, `unsettled`, `upkeep` and ' +
+    '`fetch_sessions`. Full caches are normal',
   waymark_broker_bucket_requests_total:
     "For `produce`, `fetch` or `upkeep`. The store's metrics count all requests",
 }

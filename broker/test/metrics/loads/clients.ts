@@ -71,7 +71,9 @@ export const CLIENT_LOADS: readonly KnownLoad[] = [
       for (const consumer of [small, large, small, large]) await consumer.poll()
       const now = await scrape.now(broker)
       assert.deepEqual(
-        this.metrics.map(name => now.sum(name)),
+        ['fetch_sessions', 'fetch_session_partitions', 'refused_fetch_sessions_total'].map(name =>
+          now.sum(name),
+        ),
         [1, 7, 2],
       )
     },
