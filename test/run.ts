@@ -55,7 +55,7 @@ function chosenFiles(): TestFile[] {
     const slow = files.filter(({ isSlow }) => isSlow)
     const due = slow.filter(({ isForRelease }) => values.release || !isForRelease)
     const left = slow.length - due.length
-    if (left > 0) console.log(`Leaves out ${left} files of benchmarks; --release runs them too.`)
+    if (left > 0) console.log(`Leaves out ${left} files; --release runs them too.`)
     return due
   }
   const quick = files.filter(({ isSlow }) => !isSlow)

@@ -4,6 +4,7 @@
  * the bucket or in dataDir, the files are saved: they are what a kill there leaves. Each saved state is
  * then put back, and must come to the same data.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'

@@ -17,10 +17,11 @@ import { PROGRAMS } from './programs.ts'
 
 const DURATION_MS = 30_000
 const LIMIT_MS = 540_000
+const onlyForRelease = !process.env.WAYMARK_ALL_SEEDS && 'it runs with WAYMARK_ALL_SEEDS=1'
 /** The seeds draw the most and the fewest workers, and both protocols of groups. */
 const RUNS = [
   { bucket: 'directory', seed: 5, workers: 8, skip: false },
-  { bucket: 's3', seed: 8, workers: 1, skip: withoutServer },
+  { bucket: 's3', seed: 8, workers: 1, skip: withoutServer || onlyForRelease },
 ] as const
 
 const MUST_HAPPEN = [

@@ -5,6 +5,7 @@
  * names its input, and has the count from the state store. After each kill the program must commit
  * newer words.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'

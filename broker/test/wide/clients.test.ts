@@ -2,6 +2,7 @@
  * Goal: clients work with 10 000 partitions, in one topic and in a thousand, also when a broker is
  * killed. Method: kafkajs and the bench's idempotent producers, on a cluster of three.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a whole trace is answered right with its tables in S3, over reopening, crash and restore.
  * Method: the replay example as a process, on the largest trace that is there.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

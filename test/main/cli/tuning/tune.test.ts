@@ -2,6 +2,7 @@
  * Goal: tune runs its sweep, and its lines give a config the settings that it has measured.
  * Method: tiny real trials; the advice of made-up machines, pasted into the configs of deploy/.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
