@@ -205,6 +205,11 @@ export const TASKS = {
   'bench:upkeep': suite('upkeep'),
 
   // Records that tests compare with
+  'bench:publish': {
+    ...BENCH,
+    about: "measure the manual's figures, and write its tables and charts",
+    program: 'bench/publish/main.js',
+  },
   surface: {
     about: 'record the public surface of this version',
     program: 'test/releases/surface/record.js',

@@ -1,0 +1,28 @@
+/** Writes the figures into the pages, each block between the markers that have its name. */
+import { BROKER_BLOCKS } from './broker-blocks.ts'
+import type { Blocks } from './markdown.ts'
+import type { AllResults } from './results.ts'
+import { STORE_BLOCKS } from './store-blocks.ts'
+
+export const PAGES = ['README.md', 'docs/run/benchmarks.md', 'docs/run/sizing.md'] as const
+const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
+
+export const BLOCKS: Blocks = {
+  ...STORE_BLOCKS,
+  ...BROKER_BLOCKS,
+  'set-up'(results) {
+    const heads = Object.values(results).map(({ head }) => head)
+    const peers = Object.entries(Object.assign({}, ...heads.map(({ peers }) => peers)))
+    const versions = peers.map(peer => peer.join(' ')).join(', ')
+    const [{ version, machine }] = heads
+    return `All figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
+  },
+}
+
+/** @throws Error for an unknown marker, or a figure that the results lack */
+export function withFigures(page: string, results: AllResults): string {
+  return page.replace(MARKED, (_, begin: string, name: string, end: string) => {
+    if (!Object.hasOwn(BLOCKS, name)) throw new Error(`there are no figures named '${name}'`)
+    return [begin, BLOCKS[name](results), end].join('\n\n')
+  })
+}

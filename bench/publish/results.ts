@@ -1,0 +1,118 @@
+/**
+ * The measurements behind the manual's figures. Their file has a JSON object on each line: for
+ * each run its set-up, and then its figures.
+ */
+import { type Figure, LIMIT, WAYMARK } from '../harness/measure.ts'
+import { machineText, type SetUp } from '../harness/report.ts'
+import { endsLike } from '../harness/suite.ts'
+import { RUN_NAMES, type RunName } from './runs.ts'
+
+export const RESULTS_FILE = 'bench/publish/results.ndjson'
+// biome-ignore format: a list
+const FIELDS = [
+  'workload', 'store', 'variant', 'median', 'medianMbPerSecond', 'ratio', 'bestPeer', 'p50Us',
+  'p99Us', 'details',
+] as const
+
+export type Kept = Pick<Figure, (typeof FIELDS)[number]>
+
+interface Head {
+  readonly run: RunName
+  readonly version: string
+  readonly machine: string
+  /** The versions of the peers, by name. */
+  readonly peers: Record<string, string>
+}
+
+/** The figures of one run. */
+export class RunResults {
+  readonly head: Head
+  readonly figures: Kept[]
+
+  constructor(head: Head, figures: Kept[]) {
+    this.head = head
+    this.figures = figures
+  }
+
+  /**
+   * The fastest of a store's cases whose names end like that.
+   * @throws Error if there is none, as when a peer was not installed
+   */
+  of(workload: string, ending = '', store: string = WAYMARK): Kept {
+    return this.#fastest(workload, ending, name => name === store, store)
+  }
+
+  /** The same among all peers. */
+  ofPeers(workload: string, ending = ''): Kept {
+    return this.#fastest(workload, ending, name => name !== WAYMARK && name !== LIMIT, 'a peer')
+  }
+
+  #fastest(workload: string, ending: string, fits: (store: string) => boolean, who: string): Kept {
+    const [fastest] = this.figures
+      .filter(one => one.workload === workload && fits(one.store) && endsLike(one.variant, ending))
+      .sort((a, b) => b.median - a.median)
+    if (fastest !== undefined) return fastest
+    throw new Error(`the run ${this.head.run} has no case '${ending}' of ${who} in ${workload}`)
+  }
+}
+
+/** @throws Error if the figure lacks it */
+export function detailOf({ workload, variant, details }: Kept, name: string): number {
+  const value = details?.[name]
+  if (value === undefined) throw new Error(`the case '${variant}' of ${workload} has no '${name}'`)
+  return value
+}
+
+export type AllResults = Readonly<Record<RunName, RunResults>>
+
+export class Results {
+  readonly #runs = new Map<RunName, RunResults>()
+
+  constructor(text: string) {
+    let figures: Kept[] = []
+    for (const line of text.split('\n').filter(Boolean)) {
+      const row: Head | Kept = JSON.parse(line)
+      if ('run' in row) {
+        figures = []
+        this.#runs.set(row.run, new RunResults(row, figures))
+      } else figures.push(row)
+    }
+  }
+
+  /** Takes what a run has written with --json, in place of its earlier figures. */
+  set(run: RunName, { setUp, figures }: { setUp: SetUp; figures: readonly Figure[] }): void {
+    const peers = setUp.stores.filter(({ name }) => !name.startsWith(WAYMARK))
+    const head = {
+      ...{ run, version: setUp.version, machine: machineText(setUp) },
+      peers: Object.fromEntries(peers.map(({ name, version }) => [name, version])),
+    }
+    const kept = figures.map(one => Object.fromEntries(FIELDS.map(name => [name, one[name]])))
+    this.#runs.set(run, new RunResults(head, JSON.parse(JSON.stringify(kept, rounded))))
+  }
+
+  /** @throws Error unless all runs are there, from one version and one machine */
+  all(): AllResults {
+    const originOf = (run: RunName): string => {
+      const head = this.#runs.get(run)?.head
+      return head === undefined ? 'not measured' : `${head.version} on ${head.machine}`
+    }
+    const origins = new Set(RUN_NAMES.map(originOf))
+    if (origins.size === 1 && this.#runs.size > 0) {
+      return Object.fromEntries(this.#runs) as AllResults
+    }
+    const lines = [...origins].map(
+      origin => `${RUN_NAMES.filter(run => originOf(run) === origin).join()}: ${origin}`,
+    )
+    throw new Error(`all runs must be of one version and machine:\n${lines.join('\n')}`)
+  }
+
+  toString(): string {
+    const runs = RUN_NAMES.flatMap(run => this.#runs.get(run) ?? [])
+    const rows = runs.flatMap(({ head, figures }) => [head, ...figures])
+    return rows.map(row => `${JSON.stringify(row)}\n`).join('')
+  }
+}
+
+function rounded(_: string, value: unknown): unknown {
+  return typeof value === 'number' ? Number(value.toPrecision(4)) : value
+}

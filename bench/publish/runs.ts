@@ -1,0 +1,28 @@
+/** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
+export const RUNS = {
+  scale:
+    'scale --sizes 0.3,1,6,30 --rounds 3 --only uniform,sequential,footprint,walks,sustained ' +
+    '--svg docs/run/lookups.svg',
+  store:
+    'store --rows 100000 --rounds 3 --peers lmdb,classic-level,@nxtedition/rocksdb,etcd ' +
+    '--only lookup-memtable,get,scan100,load,commit,commit-cpu,threads,cluster-commit,' +
+    'cluster-read,failover --html docs/run/benchmarks.html',
+  cluster: 'cluster --rounds 3 --only linearizable,weaker,leases',
+  tables: 'tables',
+  cold: 'cold --one-size --extents 2560000 --only failover,empty-cache,lookup,batch',
+  kafka:
+    'broker --rounds 3 --only produce,produce-small,consume,backlog,small-backlog,latency ' +
+    "--cases 'directory,it comes,cache,levelled,second*S3'",
+  features: 'broker --rounds 1 --only start,killed,restore,fast-latency,compaction,tls',
+  quiet: 'size --only follow,storm',
+  upkeep: 'size --only merge,compact',
+  kfake: 'peers --rounds 3 --only start,sends',
+} as const
+
+export type RunName = keyof typeof RUNS
+
+export const RUN_NAMES = Object.keys(RUNS) as RunName[]
+
+export function argumentsOf(run: RunName): string[] {
+  return (RUNS[run].match(/'[^']*'|\S+/g) ?? []).map(word => word.replaceAll("'", ''))
+}

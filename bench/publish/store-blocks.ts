@@ -1,0 +1,264 @@
+/** The store's figures in the manual. */
+import { countText } from '../../src/main/base/units.ts'
+import { CPU_US } from '../harness/counts.ts'
+import { WAYMARK } from '../harness/measure.ts'
+import { LOOKUPS } from '../scale/reads.ts'
+import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
+import { type Blocks, commands, msOf, peerName, ratio, rough, table } from './markdown.ts'
+import { type AllResults, detailOf, type Kept, type RunResults } from './results.ts'
+
+const MILLIONS = [0.3, 1, 6, 30]
+const PLACES = ['on one node', 'on the leader', 'on a follower']
+const BESIDE_BEST = ['Waymark', 'best peer', "peer's rate", 'ratio']
+const STALL = 'longest stop of the event loop, ms'
+const BYTES = 'bytes an extent'
+
+const cpuUs = (figure: Kept): number => detailOf(figure, CPU_US)
+const sized = (millions: number, call = ''): string => `${call}, ${millions} million extents`
+
+/** A row that sets Waymark's rate beside that of the fastest peer. */
+function besideBest(run: RunResults, name: string, workload: string, call: string, state = '') {
+  const [own, peer] = [run.of(workload, call + state), run.ofPeers(workload, state)]
+  return [name, own.median, peerName(peer.store), peer.median, ratio(own.ratio)]
+}
+
+function commitsOf({ store }: AllResults, callers: number, name: string, way = ''): Kept {
+  const ending = `${callers} in flight, ${name === WAYMARK ? 'fsync' : `durable*${way}`}`
+  return store.of('commit', ending, name)
+}
+
+function lookupsBySize({ scale }: AllResults, workload: string): string {
+  const row = (name: string, call: string, store?: string): string[] => [
+    name,
+    ...MILLIONS.map(size => rough(cpuUs(scale.of(workload, sized(size, call), store)))),
+  ]
+  return table(
+    [`µs of CPU time for a ${workload} lookup, by million extents`, ...MILLIONS],
+    [
+      row('`findByOffsetSync`', LOOKUPS.sync),
+      row('`findByOffsetsInto` with 64 offsets', LOOKUPS.columns),
+      row('`findByOffset` with 64 callers', LOOKUPS.many),
+      row('`findByOffset` with one caller', LOOKUPS.one),
+      ...[LMDB, ROCKSDB].map(store => row(peerName(store), '', store)),
+    ],
+  )
+}
+
+/** The README's table. Each of its numbers is also in one of the others. */
+function headlines(results: AllResults): string {
+  const { scale, cluster } = results
+  const lookup = (millions: number, extents: string): string[] => [
+    `CPU time of a random synchronous lookup among ${extents} extents, one node`,
+    rough(cpuUs(scale.of('uniform', sized(millions, LOOKUPS.sync))), 'µs'),
+    `lmdb: ${rough(cpuUs(scale.of('uniform', sized(millions), LMDB)), 'µs')}`,
+  ]
+  // lmdb's better figure, since beside three nodes it shares the cores with their heartbeats.
+  const lmdbUs = Math.min(
+    cpuUs(cluster.of('linearizable', '', LMDB)),
+    cpuUs(scale.of('uniform', sized(0.3), LMDB)),
+  )
+  const replicated = (how: string, workload: string, ending: string): string[] => [
+    `CPU time of a lookup among 32 000 extents, 64 callers, on the leader of three nodes, ${how}`,
+    rough(cpuUs(cluster.of(workload, `${ending}, on the leader`)), 'µs'),
+    `lmdb on one node: ${rough(lmdbUs, 'µs')}`,
+  ]
+  const bytes = (store?: string): string =>
+    rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES))
+  return table(
+    ['case', 'Waymark', 'peer'],
+    [
+      lookup(0.3, '0.3 million'),
+      lookup(30, '30 million'),
+      replicated('linearizable', 'linearizable', '64 callers'),
+      replicated('with read leases', 'leases', '64 callers, readLeases'),
+      [
+        'durable commits of ten extents per second, 256 callers, one node',
+        rough(commitsOf(results, 256, WAYMARK).median),
+        `RocksDB: ${rough(commitsOf(results, 256, ROCKSDB).median)}`,
+      ],
+      ['bytes for an extent among 30 million, one node', bytes(), `RocksDB: ${bytes(ROCKSDB)}`],
+    ],
+  )
+}
+
+function threadTimes({ store }: AllResults): [lookup: Kept, commit: Kept] {
+  return [
+    store.of('threads', 'findByOffsetSync on 2 attached threads'),
+    store.of('threads', 'flushes and compactions'),
+  ]
+}
+
+const THREADS = ['callers', 'workers', 'main', 'rest']
+/** As the table shows them, so that a reader can compute the claim below it. */
+const timesOf = (figure: Kept): number[] =>
+  THREADS.map(kind => Number(detailOf(figure, `${kind} us`).toFixed(1)))
+
+export const STORE_BLOCKS: Blocks = {
+  headlines,
+
+  'store command': () => commands('store'),
+
+  reads: ({ store }) =>
+    table(
+      ['per second', ...BESIDE_BEST],
+      [
+        besideBest(store, '`findByOffset`, in memtables', 'lookup-memtable', 'one caller'),
+        besideBest(store, '`findByOffsetSync`, in memtables', 'lookup-memtable', 'Sync'),
+        besideBest(store, '`findByOffsetsInto`, in memtables', 'lookup-memtable', 'Into*of 64'),
+        besideBest(store, '`getSync`, in memtables', 'get', 'records: getSync', ', as loaded'),
+        besideBest(store, '`getSync`, in SSTables', 'get', 'records: getSync', ', settled'),
+        besideBest(store, 'a scan of 100 records, in SSTables', 'scan100', 'scan', ', settled'),
+        besideBest(store, 'load rows in random order', 'load', 'in flight', ', random order'),
+        besideBest(store, 'load rows in key order', 'load', 'in flight', ', partition order'),
+      ],
+    ),
+
+  commits(results) {
+    const row = (name: string, store: string, way?: string): string[] => [
+      name,
+      ...[1, 256].flatMap(callers => {
+        const figure = commitsOf(results, callers, store, way)
+        return [rough(figure.median), rough(detailOf(figure, STALL), 'ms')]
+      }),
+    ]
+    return table(
+      ['store', 'commits per second, 1 caller', 'stall', 'with 256 callers', 'stall'],
+      [
+        row('Waymark', WAYMARK),
+        row('RocksDB', ROCKSDB, 'transactions'),
+        row('RocksDB on a thread', ROCKSDB, 'on a thread'),
+        row('LevelDB', 'classic-level'),
+        row('lmdb', LMDB),
+      ],
+    )
+  },
+
+  'commit costs': ({ store, scale }) =>
+    table(
+      ['per second of CPU time', ...BESIDE_BEST],
+      [
+        besideBest(store, 'commits at a light load of 100 a second', 'commit-cpu', '', ' 100 a*'),
+        besideBest(scale, 'extents in sustained commits, with compactions', 'sustained', ''),
+      ],
+    ),
+
+  etcd({ store }) {
+    const row = (name: string, workload: string, call: string, theirs: string) => {
+      const own = store.of(workload, `${call}, 1024 in flight`).median
+      const peer = store.of(workload, `${theirs}, 1024 in flight`, ETCD).median
+      return [name, own, peer, ratio(own / peer)]
+    }
+    const rates = table(
+      ['calls per second, with 1024 callers', 'Waymark', 'etcd', 'ratio'],
+      [
+        row('puts', 'cluster-commit', 'records().put', 'put'),
+        row('linearizable gets', 'cluster-read', 'records().get', 'linearizable'),
+      ],
+    )
+    const ms = rough(msOf(store.of('failover')), 'ms')
+    return `${rates}\n\nWith all rows still in the WAL, a failover takes ${ms} until all shards accept writes.`
+  },
+
+  cluster({ cluster }) {
+    const row = (name: string, workload: string, call: string): string[] => [
+      name,
+      ...PLACES.map(place => rough(cpuUs(cluster.of(workload, `${call}, ${place}`)))),
+    ]
+    const times = table(
+      ['µs of CPU time for a lookup', ...PLACES],
+      [
+        row('one caller', 'linearizable', '1 caller'),
+        row('64 callers', 'linearizable', '64 callers'),
+        row('batches of 64', 'linearizable', 'batches of 64'),
+        row('one caller, with `readLeases`', 'leases', '1 caller, readLeases'),
+        row('64 callers, with `readLeases`', 'leases', '64 callers, readLeases'),
+        row("64 callers, `consistency: 'leader'`", 'weaker', '64 callers, consistency leader'),
+        row("64 callers, `consistency: 'stale'`", 'weaker', '64 callers, consistency stale'),
+      ],
+    )
+    const lmdb = rough(cpuUs(cluster.of('linearizable', '', LMDB)), 'µs')
+    return `${commands('cluster')}\n\n${times}\n\nIn the same run, lmdb takes ${lmdb} on one node.`
+  },
+
+  'scale command': () => commands('scale'),
+  lookups: results =>
+    ['uniform', 'sequential'].map(workload => lookupsBySize(results, workload)).join('\n\n'),
+
+  footprint({ scale }) {
+    const sizes = table(
+      ['with 30 million extents', 'resident memory', 'bytes on disk for an extent'],
+      [WAYMARK, LMDB, ROCKSDB].map(store => {
+        const figure = scale.of('footprint', '30 million extents', store)
+        const name = store === WAYMARK ? 'Waymark' : peerName(store)
+        return [name, rough(detailOf(figure, 'resident MB'), 'MB'), rough(detailOf(figure, BYTES))]
+      }),
+    )
+    const walks = table(
+      ['cached extents per second of CPU time', 'ratio to a scan in lmdb'],
+      ['listExtents', 'getCompactionInfo'].map(call => [
+        `\`${call}\``,
+        ratio(scale.of('walks', `${call}*`).ratio),
+      ]),
+    )
+    return `${sizes}\n\n${walks}`
+  },
+
+  cold({ cold }) {
+    const count = (workload: string, name = 'roundTrips'): string =>
+      rough(detailOf(cold.of(workload), name))
+    const counts = table(
+      ['case', 'result'],
+      [
+        ['GET requests for a lookup', count('lookup', 'gets')],
+        ['kB read for a lookup', count('lookup', 'kB')],
+        ['round trips to the bucket for 50 lookups in one call', count('batch')],
+        ['round trips in the first 20 commits after a failover', count('failover')],
+        ['round trips in the first 20 commits with an empty cache', count('empty-cache')],
+      ],
+    )
+    return `${commands('cold')}\n\n${counts}`
+  },
+
+  'thread times'(results) {
+    const [lookup, commit] = threadTimes(results)
+    const ofLog = ['log bytes', 'syncs per 1000'].map(name => detailOf(commit, name))
+    return table(
+      [
+        ...['call', 'calling threads, µs', 'workers, µs', 'main thread, µs'],
+        ...['I/O pool and other, µs', 'WAL bytes', 'syncs per 1 000 calls'],
+      ],
+      [
+        ['a lookup', ...timesOf(lookup).map(String), 0, 0],
+        ['a commit', ...timesOf(commit).map(String), ...ofLog],
+      ],
+    )
+  },
+
+  'main thread'(results) {
+    const [callers, workers, main, rest] = timesOf(threadTimes(results)[1])
+    const cores = Math.round((callers + workers + main + rest) / main)
+    const commits = countText(Number((1e6 / main).toPrecision(2)))
+    return `By this model the main thread is full at about ${cores} cores, with ${commits} commits a second.`
+  },
+
+  'extent sizes'({ tables }) {
+    const sets = {
+      steady: 'steady partitions, 50 in an object',
+      late: 'timestamps out of order by up to a day',
+      broker: 'a real broker with four producers, before it merges small extents',
+      skewed: 'skewed partitions, of which most have few extents',
+      single: 'one extent in an object',
+      sparse: 'six extents in a partition',
+      rare: 'three extents in a partition',
+    }
+    return table(
+      ['bytes for an extent', 'in SSTables', 'in SSTables of data format 3', 'in table memory'],
+      Object.entries(sets).map(([workload, name]) => [
+        name,
+        ...['data format 4', 'data format 3', 'table memory'].map(detail =>
+          rough(detailOf(tables.of(workload), detail)),
+        ),
+      ]),
+    )
+  },
+}
