@@ -96,7 +96,7 @@ test('objects that are full by their batches share a commit', async () => {
   const put: Metastore['objects']['put'] = async (id, ...rest) => {
     const result = await storage.store.objects.put(id, ...rest)
     await new Promise<void>(resolve => {
-      held.set(id, resolve)
+      held.set(id as string, resolve)
       uploaded++
       for (const later of [...held.keys()].sort().slice(1)) held.get(later)?.()
     })

@@ -34,7 +34,7 @@ test('no page is written from runs of two versions, or without a run', () => {
 test('a missing peer and an unknown marker are named', () => {
   const lines = recorded.split('\n').filter(line => !line.includes('"store":"lmdb"'))
   const results = new Results(lines.join('\n')).all()
-  assert.throws(() => withFigures(read('README.md'), results), /scale has no case .* of lmdb/)
+  assert.throws(() => withFigures(read('README.md'), results), /the run \w+ has no case .* of lmdb/)
   const page = '<!-- figures: tea -->\n<!-- end of figures -->'
   assert.throws(() => withFigures(page, results), /no figures named 'tea'/)
 })
