@@ -19,6 +19,7 @@ export interface Receiver {
 interface WithHandle {
   _handle?: {
     useUserBuffer?(room: Buffer): void
+    onread?: unknown
     /** The bytes that it was given to write, and those of them that the system has not taken. */
     bytesWritten?: number
     writeQueueSize?: number
@@ -33,11 +34,30 @@ export const COPIED_KINDS: Set<SocketKind> = new Set()
 /** The names of the symbols under which a socket keeps the parts of its option `onread`. */
 const ONREAD_FIELDS = ['kBuffer', 'kBufferGen', 'kBufferCb']
 
+const NOT_SHARED = { value: new ArrayBuffer(0) }
+
+/**
+ * After each read, Node 26 asks whether the room's `buffer` is detached, which throws for shared
+ * memory. So Node gets a view of the same bytes, whose `buffer` names other memory.
+ */
+function hidingSharedMemory(receiver: Receiver): Receiver {
+  let room: Buffer
+  return {
+    room() {
+      room = receiver.room()
+      if (!(room.buffer instanceof SharedArrayBuffer)) return room
+      return Object.defineProperty(room.subarray(), 'buffer', NOT_SHARED)
+    },
+    onRead: sizeBytes => receiver.onRead(sizeBytes, room),
+  }
+}
+
 /** @param accepted has nothing left to write, and must not be used afterwards */
-export function readingInto(accepted: Socket, receiver: Receiver): Socket {
+export function readingInto(accepted: Socket, given: Receiver): Socket {
   const { _handle: handle } = accepted as WithHandle
   const copying = (): Socket =>
-    accepted.on('data', chunk => receiver.onRead(chunk.length, chunk)).resume()
+    accepted.on('data', chunk => given.onRead(chunk.length, chunk)).resume()
+  const receiver = /Detached/.test(String(handle?.onread)) ? hidingSharedMemory(given) : given
   // Bytes that came behind a login must be read first. Only Node has such a handle.
   if (accepted.readableLength > 0 || handle?.useUserBuffer === undefined) return copying()
   if (COPIED_KINDS.has('encrypted' in accepted ? 'tls' : 'plain')) return copying()
