@@ -35,7 +35,7 @@ export function ratio(value: number | undefined): string {
   return value < 1 ? `**${rough(Math.min(value, 0.99))}**` : rough(value)
 }
 
-/** Of a case whose round is one operation. */
+/** The duration of a case whose round is a single operation. */
 export function msOf({ median }: Kept): number {
   return 1000 / median
 }
