@@ -15,11 +15,10 @@ import { ObservedCalls } from '../base/observed-calls.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
 import { ThreadCounts } from '../base/thread-counts.ts'
 import { BlockLoader } from '../shard/block-loader.ts'
-import { CachedBlocks } from '../shard/cached-blocks.ts'
+import { CachedBlocks, type TableBudget } from '../shard/cached-blocks.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import { ResponsePump } from '../shard/response-pump.ts'
 import { allAnswered, CLOSE_GRACE_MS } from '../shard/shard-threads.ts'
-import type { TableStore } from '../shard/table-store.ts'
 import type { SharedStore, StoreKind, Welcome } from '../sharing/messages.ts'
 import { SeatWords } from '../sharing/seat-words.ts'
 import { RingLink } from '../threads/ring-link.ts'
@@ -47,6 +46,7 @@ export class AttachedEngine {
   readonly #counts: ThreadCounts
   readonly #links: readonly RingLink[]
   readonly #blocks: readonly CachedBlocks[]
+  readonly #tables: TableBudget & { wholeRoomBytes: number }
   readonly #loader = new BlockLoader()
   readonly #snapshots: AttachedSnapshots
   readonly #watches: AttachedWatches
@@ -71,7 +71,11 @@ export class AttachedEngine {
           line.keepAwake(false)
           resolve(engine)
         },
-        view: view => engine?.clusterShards[view.shard].rows.take(view),
+        view(view) {
+          if (engine === undefined) return
+          engine.#tables.wholeRoomBytes = view.facts.wholeRoomBytes
+          engine.clusterShards[view.shard].rows.take(view)
+        },
         watched(message) {
           if (engine !== undefined) engine.#watches.take(message)
         },
@@ -108,7 +112,8 @@ export class AttachedEngine {
       (rings, worker) => new RingLink(rings, Doorbell.ofWorker(doorbells, worker)),
     )
     const files = new TableFiles(welcome.cacheDirectory)
-    const tables: Pick<TableStore, 'opened'> = {
+    this.#tables = {
+      wholeRoomBytes: Number.POSITIVE_INFINITY,
       opened(table, memory) {
         table.memory = memory
         line.tell('opened', table.name, memory.memory)
@@ -119,7 +124,7 @@ export class AttachedEngine {
       seat,
     )
     this.#blocks = caches.map(
-      cache => new CachedBlocks(cache, files, tables, this.#loader, readPath === 'caller'),
+      cache => new CachedBlocks(cache, files, this.#tables, this.#loader, readPath === 'caller'),
     )
     const readsHere = readPath !== 'worker'
     const common = { seat, line, isAlone, readsHere, waits, readOrder: welcome.readOrder }

@@ -15,6 +15,7 @@ import { blockId } from '../../shared/tables/carried.ts'
 import { ColdRead } from '../../shared/tables/cold-read.ts'
 import { Frames } from '../../shared/tables/frames.ts'
 import type { TableFiles } from '../../shared/tables/table-files.ts'
+import { opensPaged } from '../../shared/tables/table-forms.ts'
 import {
   type BlockSource,
   forgetLastLookup,
@@ -39,6 +40,9 @@ export interface Reach {
   readonly loaded: readonly LoadedBlock[]
 }
 
+/** The part of the TableStore that a thread needs to open a table by itself. */
+export type TableBudget = Pick<TableStore, 'opened' | 'wholeRoomBytes'>
+
 const CACHE_ONLY: Reach = { readsFiles: false, loaded: [] }
 export const IN_PLACE: Reach = { readsFiles: true, loaded: [] }
 
@@ -58,7 +62,7 @@ export class CachedBlocks implements BlockSource {
   fileReads = 0
   readonly packs: PackReads
   readonly #files: TableFiles
-  readonly #tables: Pick<TableStore, 'opened'>
+  readonly #tables: TableBudget
   readonly #loads: PendingLoads
   /** That of the read under way. */
   #reach: Reach = CACHE_ONLY
@@ -74,7 +78,7 @@ export class CachedBlocks implements BlockSource {
   constructor(
     cache: BlockCacheReader,
     files: TableFiles,
-    tables: Pick<TableStore, 'opened'>,
+    tables: TableBudget,
     loader: BlockLoader,
     readsInPlace = false,
   ) {
@@ -140,7 +144,8 @@ export class CachedBlocks implements BlockSource {
 
   memoryOf(table: TableHandle): TableMemory {
     if (!this.#reach.readsFiles) throw new ColdRead(table, -1, false)
-    const memory = this.#files.openLocal(table)
+    const mustPage = opensPaged(table.description, this.#tables.wholeRoomBytes)
+    const memory = this.#files.openLocal(table, mustPage)
     this.#tables.opened(table, memory)
     return memory
   }

@@ -26,7 +26,12 @@ import type {
 } from '../../shared/bucket/io-tasks.ts'
 import { freeBuffer } from '../../shared/memory/bulk-bytes.ts'
 import { PRIORITIES } from '../../shared/priority.ts'
-import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
+import {
+  needsKeyFilter,
+  opensPaged,
+  servesCommits,
+  wholeBytesOf,
+} from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
 import { putAnswer, putErrorAnswer, REQUEST } from '../../shared/threads/messages.ts'
@@ -210,10 +215,10 @@ export class TableStore {
     return entry => isWhole(entry) === areTooMany
   }
 
-  #opensPaged(table: TableDescription): boolean {
-    if (this.#wantedBytes <= this.#memoryBytesMax) return false
-    const fits = this.#wholeBytes + wholeBytesOf(table) <= this.#memoryBytesMax * WHOLE_SHARE
-    return !(fits && needsKeyFilter(table))
+  /** The memory that further whole tables may take; infinite while all tables fit whole. */
+  get wholeRoomBytes(): number {
+    if (this.#wantedBytes <= this.#memoryBytesMax) return Number.POSITIVE_INFINITY
+    return this.#memoryBytesMax * WHOLE_SHARE - this.#wholeBytes
   }
 
   /** Frees the memory of all tables. Nothing is read afterwards. */
@@ -298,7 +303,8 @@ export class TableStore {
     const known = this.#entries.get(name)?.handle.memory
     // All threads must share one memory: it says where the block cache has the table's blocks.
     if (known !== undefined) return known.memory
-    const task = { reader, table, ...this.#caching, isPaged: this.#opensPaged(table) }
+    const isPaged = opensPaged(table, this.wholeRoomBytes)
+    const task = { reader, table, ...this.#caching, isPaged }
     const opened = await this.#run({ type: 'openTable', ...task }, fetching)
     const { memory, fetchedBytes, cachedBytes } = opened
     this.fetchedBytes += fetchedBytes

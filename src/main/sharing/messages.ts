@@ -81,6 +81,8 @@ export interface ShardFacts {
   readonly hasReplica: boolean
   /** How many of its files have left the local cache. */
   readonly evictions: number
+  /** See TableStore. It counts the tables of all shards, so the newest view of any shard tells. */
+  readonly wholeRoomBytes: number
 }
 
 /** A version of a shard. It brings only the memory that the thread was not sent before. */

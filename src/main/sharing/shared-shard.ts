@@ -30,6 +30,8 @@ export interface Audience {
   readonly isClosing: boolean
   readonly hasEnded: boolean
   readonly seats: readonly SeatWords[]
+  /** See TableStore. */
+  readonly wholeRoomBytes: number
   sendViews(shard: SharedShard): void
   /** Wakes the threads that wait for a commit, at the end of this turn. */
   wakeSoon(): void
@@ -78,6 +80,7 @@ export class SharedShard implements ShardSharing {
       leader: this.#audience.leaderOf(number),
       hasReplica: this.#hasReplica,
       evictions: this.#evictions,
+      wholeRoomBytes: this.#audience.wholeRoomBytes,
     }
   }
 

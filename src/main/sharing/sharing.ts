@@ -71,6 +71,10 @@ export class Sharing implements Audience {
 
   // -------------------------------------------------------------- for the shards
 
+  get wholeRoomBytes(): number {
+    return this.#owner.threads.tables.wholeRoomBytes
+  }
+
   sendViews(shard: SharedShard): void {
     for (const attachment of this.#attachments.values()) {
       attachment.sendView(shard)

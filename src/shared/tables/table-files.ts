@@ -76,7 +76,7 @@ export class TableFiles implements BlockSource {
   }
 
   /** The memory of a table from its local file. @throws ColdRead when the file does not have it */
-  openLocal(table: TableHandle): TableMemory {
+  openLocal(table: TableHandle, mustPage: boolean): TableMemory {
     const { sizeBytes } = table.description
     const read = (offset: number, length: number): Uint8Array => {
       const bytes = this.#read(table.name, offset, length, this.#scratchFor(length))
@@ -84,7 +84,7 @@ export class TableFiles implements BlockSource {
       return bytes
     }
     // The file has all pages only if the table was written here, or was whole once.
-    for (const isPaged of [false, true]) {
+    for (const isPaged of mustPage ? [true] : [false, true]) {
       try {
         return readMemory({ sizeBytes, read }, table.description, table.name, isPaged)
       } catch (error) {

@@ -46,6 +46,15 @@ export function needsKeyFilter(table: TableDescription): boolean {
   return table.level === 0 || mayHave(table, ROW_TYPE.request)
 }
 
+/**
+ * Every thread opens tables by this rule. Whole tables that do not fit would evict each other.
+ * @param wholeRoomBytes see TableStore
+ */
+export function opensPaged(table: TableDescription, wholeRoomBytes: number): boolean {
+  if (wholeRoomBytes === Number.POSITIVE_INFINITY) return false
+  return !(needsKeyFilter(table) && wholeBytesOf(table) <= wholeRoomBytes)
+}
+
 /** Whether the first commit of a partition may read the table, unless the partition was idle. */
 export function servesCommits(table: TableDescription): boolean {
   const { partition, term, removedTopic, request } = ROW_TYPE

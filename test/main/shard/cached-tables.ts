@@ -104,7 +104,7 @@ export class CachedTables implements CachedShard {
     this.blocks = new CachedBlocks(
       new BlockCacheReader(memory),
       new TableFiles(''),
-      { opened() {} },
+      { opened() {}, wholeRoomBytes: Number.POSITIVE_INFINITY },
       new BlockLoader(),
     )
   }

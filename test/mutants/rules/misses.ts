@@ -125,4 +125,11 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     replacement: 'if (isFound || row >= 0) this.onExtent(row)',
     test: [PACKS, 'costs one GET'],
   },
+  {
+    rule: 'a read in place opens a table paged when the tables do not fit',
+    file: 'src/shared/tables/table-files.ts',
+    find: 'mustPage ? [true] : [false, true]',
+    replacement: '[false, true]',
+    test: ['test/store/cold/table-opens.test.ts', 'paged: synchronous'],
+  },
 ]
