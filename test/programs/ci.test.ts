@@ -62,7 +62,7 @@ test('a run has the mutants of changed files, and ends with the test runner', { 
 test('a release has all mutants, all fixed seeds and fresh seeds', { skip }, () => {
   assert.deepEqual(run(['release']), {
     status: 0,
-    programs: [`${SAFETY} [1]`, `${RAFT} [1]`, `${SEEDS} --minutes 30 [1]`],
+    programs: [`${SAFETY} [1]`, `${RAFT} --first [1]`, `${SEEDS} --minutes 30 [1]`],
     last: `${RUNNER} --rest --release [1]`,
   })
 })

@@ -1,6 +1,7 @@
 /**
  * npm run dev -- test:mutants: runs every suite on every mutant and says which suite kills which.
  *   --write       also writes the results as tables, to .build/mutants.md
+ *   --first       stops at the first suite that kills a mutant, beginning with the quickest
  *   --only words  only mutants with these words in their names
  */
 import { writeFile } from 'node:fs/promises'
@@ -42,6 +43,19 @@ async function runSuite(workshop: Workshop, suite: Suite, limitMs: number): Prom
   return 'passed'
 }
 
+/** @returns the endings up to the first suite that does not pass */
+async function untilKilled(
+  suites: readonly Suite[],
+  run: (suite: Suite) => Promise<Ending>,
+): Promise<Ending[]> {
+  const endings: Ending[] = []
+  for (const suite of suites) {
+    endings.push(await run(suite))
+    if (endings.at(-1) !== 'passed') break
+  }
+  return endings
+}
+
 /** How long each suite may take. @throws Error when one fails on the unchanged core */
 async function limits(workshop: Workshop, suites: readonly Suite[]): Promise<Map<Suite, number>> {
   const limitOf = new Map<Suite, number>()
@@ -56,22 +70,30 @@ async function limits(workshop: Workshop, suites: readonly Suite[]): Promise<Map
 
 async function runMutants(root: string, workshop: Workshop): Promise<void> {
   const { values } = parseArgs({
-    options: { write: { type: 'boolean', default: false }, only: { type: 'string', default: '' } },
+    options: {
+      write: { type: 'boolean', default: false },
+      first: { type: 'boolean', default: false },
+      only: { type: 'string', default: '' },
+    },
   })
+  if (values.write && values.first) throw new Error('--write needs all suites: leave out --first')
   const mutants = CHAPTERS.flatMap(chapter => chapter.mutants).filter(({ name }) =>
     name.includes(values.only),
   )
   const suites = suitesIn(root, workshop.folder)
   const limitOf = await limits(workshop, suites)
+  const limitFor = (suite: Suite): number => limitOf.get(suite) ?? LIMIT_MS
+  const run = (suite: Suite): Promise<Ending> => runSuite(workshop, suite, limitFor(suite))
+  if (values.first) suites.sort((a, b) => limitFor(a) - limitFor(b))
   say(`${mutants.length} mutants; suites: ${suites.map(({ name }) => name).join(', ')}`)
   const endings = new Map<Mutant, Ending[]>()
   for (const mutant of mutants) {
     const all = await workshop.with(changeOf(mutant), () =>
-      each(suites, suite => runSuite(workshop, suite, limitOf.get(suite) ?? LIMIT_MS)),
+      values.first ? untilKilled(suites, run) : each(suites, run),
     )
     endings.set(mutant, all)
-    const by = suites.flatMap(({ name }, i) =>
-      all[i] === 'passed' ? [] : [all[i] === 'late' ? `${name} (late)` : name],
+    const by = all.flatMap((ending, i) =>
+      ending === 'passed' ? [] : [`${suites[i].name}${ending === 'late' ? ' (late)' : ''}`],
     )
     say(`${by.length === 0 ? 'SURVIVES' : 'killed'}  ${mutant.name}: ${by.join(', ') || 'by none'}`)
   }
