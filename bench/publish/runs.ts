@@ -1,13 +1,13 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
   scale:
-    'scale --sizes 0.3,1,6,30 --rounds 3 --only uniform,sequential,footprint,walks,sustained ' +
+    'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks,sustained ' +
     '--svg docs/run/lookups.svg',
   store:
     'store --rows 100000 --rounds 3 --peers lmdb,classic-level,@nxtedition/rocksdb,etcd ' +
     '--only lookup-memtable,get,scan100,load,commit,commit-cpu,threads,cluster-commit,' +
     'cluster-read,failover --html docs/run/benchmarks.html',
-  cluster: 'cluster --rounds 3 --only linearizable,weaker,leases',
+  cluster: 'cluster --only linearizable,weaker,leases',
   tables: 'tables',
   cold: 'cold --one-size --extents 2560000 --only failover,empty-cache,lookup,batch',
   kafka:

@@ -27,6 +27,13 @@ function commitsOf({ store }: AllResults, callers: number, name: string, way = '
   return store.of('commit', ending, name)
 }
 
+const CALLS = [
+  ['`findByOffsetSync`', LOOKUPS.sync],
+  ['`findByOffsetsInto` with 64 offsets', LOOKUPS.columns],
+  ['`findByOffset` with 64 callers', LOOKUPS.many],
+  ['`findByOffset` with one caller', LOOKUPS.one],
+] as const
+
 function lookupsBySize({ scale }: AllResults, workload: string): string {
   const row = (name: string, call: string, store?: string): string[] => [
     name,
@@ -35,10 +42,7 @@ function lookupsBySize({ scale }: AllResults, workload: string): string {
   return table(
     [`µs of CPU time for a ${workload} lookup, by million extents`, ...MILLIONS],
     [
-      row('`findByOffsetSync`', LOOKUPS.sync),
-      row('`findByOffsetsInto` with 64 offsets', LOOKUPS.columns),
-      row('`findByOffset` with 64 callers', LOOKUPS.many),
-      row('`findByOffset` with one caller', LOOKUPS.one),
+      ...CALLS.map(([name, call]) => row(name, call)),
       ...[LMDB, ROCKSDB].map(store => row(peerName(store), '', store)),
     ],
   )
@@ -184,6 +188,17 @@ export const STORE_BLOCKS: Blocks = {
   lookups: results =>
     ['uniform', 'sequential'].map(workload => lookupsBySize(results, workload)).join('\n\n'),
 
+  'harder lookups'({ scale }) {
+    const row = (name: string, call: string, store?: string): string[] => [
+      name,
+      ...['rewritten', 'paged'].map(one => rough(cpuUs(scale.of(one, `${call}*`, store)))),
+    ]
+    return table(
+      ['µs of CPU time among 6 million extents', 'behind rewritten extents', 'with paged indexes'],
+      [...CALLS.map(([name, call]) => row(name, call)), row('lmdb, unchanged', '', LMDB)],
+    )
+  },
+
   footprint({ scale }) {
     const sizes = table(
       ['with 30 million extents', 'resident memory', 'bytes on disk for an extent'],
@@ -247,6 +262,7 @@ export const STORE_BLOCKS: Blocks = {
       late: 'timestamps out of order by up to a day',
       broker: 'a real broker with four producers, before it merges small extents',
       skewed: 'skewed partitions, of which most have few extents',
+      trace: 'the large trace of `npm run replay`, with replacements and retention',
       single: 'one extent in an object',
       sparse: 'six extents in a partition',
       rare: 'three extents in a partition',

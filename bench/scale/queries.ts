@@ -1,6 +1,7 @@
 /** The extents that reads ask for. No round repeats another, which a cache would remember. */
 import { Random } from '../harness/random.ts'
 import { baseOffsetOf, recordsOf, type Shape } from './extents.ts'
+import { firstKeptOf } from './rewrite.ts'
 
 /**
  * - uniform: any offset of any partition.
@@ -8,8 +9,9 @@ import { baseOffsetOf, recordsOf, type Shape } from './extents.ts'
  * - sequential: each partition has a consumer that asks for one extent after the other.
  * - shard: a sixteenth of the partitions, all in one shard.
  * - cached: ten partitions.
+ * - kept: as uniform, behind the extents that rewrite.ts changes.
  */
-export type Pattern = 'uniform' | 'hot' | 'sequential' | 'shard' | 'cached'
+export type Pattern = 'uniform' | 'hot' | 'sequential' | 'shard' | 'cached' | 'kept'
 
 /** Query i is at index i of each array. */
 export interface Queries {
@@ -46,12 +48,13 @@ export class QuerySource {
       () => new Uint32Array(count),
     )
     const starts = this.#shape.length - rows + 1
+    const first = pattern === 'kept' ? firstKeptOf(this.#shape) : 0
     const isSequential = pattern === 'sequential'
     for (let i = 0; i < count; i++) {
       const partition = this.#partitionOf(pattern)
       const index = isSequential
         ? this.#positions[partition]++ % starts
-        : this.#random.below(starts)
+        : first + this.#random.below(starts - first)
       partitions[i] = partition
       indexes[i] = index
       baseOffsets[i] = baseOffsetOf(partition, index)

@@ -12,6 +12,8 @@ import { BLOCKS_MISSED, LOOKUPS } from './reads.ts'
 
 const PATTERNS = ['uniform', 'hot', 'sequential'] as const
 const MIB = 1024 * 1024
+/** Enough for the reference store's tables only if most of them are paged. */
+const PAGED_MEMORY_BYTES = MIB / 2
 
 const timesLmdb = (must: number, aim: number): Target => ({
   ...atMost(CPU_US, must, aim),
@@ -68,6 +70,21 @@ export async function runLargeCache(context: ScaleContext): Promise<void> {
   await readers[0].warmUp('uniform', (reference.partitions * reference.length) / 13)
   const cases = readers.flatMap(one => one.cases('large-cache', 'lookup', 'uniform', 'all cached'))
   await context.measure(...judged(cases, () => timesLmdb(0.7, 0.3)))
+}
+
+/** lmdb's store is not rewritten: a deleted row leaves nothing in a B-tree that a seek passes. */
+export async function runRewritten(context: ScaleContext): Promise<void> {
+  await using own = await context.readers.openRewritten(context.reference)
+  await using plain = await context.readers.open(context.reference, [LMDB])
+  const readers = [own, ...plain.slice(1)]
+  await context.measure(...readers.flatMap(one => one.cases('rewritten', 'lookup', 'kept', 'kept')))
+}
+
+export async function runPaged(context: ScaleContext): Promise<void> {
+  await using readers = await context.readers.open(context.reference, [LMDB], {
+    tableMemoryBytesMax: PAGED_MEMORY_BYTES,
+  })
+  await context.measure(...readers.flatMap(one => one.cases('paged', 'lookup', 'uniform', 'paged')))
 }
 
 /** Both stores have a block cache so small that nearly every lookup misses it. */

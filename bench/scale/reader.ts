@@ -18,8 +18,14 @@ import { BATCH, rowsOf, type Task } from './reads.ts'
 const PROGRAM = new URL('./run-reader.js', import.meta.url)
 /** The CPU time that a round aims at. */
 const ROUND_MS = 120
-/** The CPU time for which a call runs before its first case, so that V8 has compiled it. */
-const COMPILING_MS = 600
+/**
+ * A call reads so many rows before its first case, so that V8 has compiled it. A time would not do:
+ * on a slow machine, the start of the loader thread alone uses it up.
+ */
+const COMPILING_ROWS = 200_000
+/** The CPU time after which a slow call ends its trials all the same. */
+const COMPILING_MS_MAX = 2000
+const COMPILING_MS_MIN = 600
 const TRIAL_ROWS = 2048
 /** Enough to fill a block cache of the default size. */
 const WARM_UP_LOOKUPS = 50_000
@@ -49,14 +55,19 @@ export type CallNames = Readonly<Record<Task, readonly string[]>>
 /** A case, with the name of its call. */
 export type ReadCase = Case & { readonly call: string }
 
+interface Trials {
+  rows: number
+  cpuMs: number
+}
+
 export class Reader implements AsyncDisposable {
   readonly store: string
   readonly #isSmall: boolean
   readonly #settings: ReaderSettings
   readonly #child: Child
   readonly #calls: CallNames
-  /** The CPU time that each call has had in trials. */
-  readonly #trialMs = new Map<string, number>()
+  /** What each call has done in trials. */
+  readonly #trials = new Map<string, Trials>()
 
   private constructor(run: Run, settings: ReaderSettings, child: Child, calls: CallNames) {
     this.store = settings.store
@@ -96,10 +107,13 @@ export class Reader implements AsyncDisposable {
       // At least one trial, which tells how many queries fill a round.
       const prepare = async (round: number): Promise<void> => {
         if (round > 0 || this.#isSmall) return
-        let spentMs = this.#trialMs.get(call) ?? 0
-        do spentMs += (await run()).elapsedMs
-        while (spentMs < COMPILING_MS)
-        this.#trialMs.set(call, spentMs)
+        const trials = this.#trials.get(call) ?? { rows: 0, cpuMs: 0 }
+        this.#trials.set(call, trials)
+        do {
+          const { operations, elapsedMs } = await run()
+          trials.rows += operations
+          trials.cpuMs += elapsedMs
+        } while (!isCompiled(trials))
       }
       const unit = rows === 1 ? 'lookups' : 'extents'
       return { workload, store: this.store, call, variant: `${call}, ${label}`, unit, prepare, run }
@@ -130,6 +144,10 @@ export class Reader implements AsyncDisposable {
     const { checked, hash, ...round } = await this.#child.ask<SentRound>(order)
     return { ...round, answers: Answers.from(checked, hash) }
   }
+}
+
+function isCompiled({ rows, cpuMs }: Trials): boolean {
+  return cpuMs >= (rows >= COMPILING_ROWS ? COMPILING_MS_MIN : COMPILING_MS_MAX)
 }
 
 function inBatches(count: number): number {

@@ -6,6 +6,7 @@ import { LMDB } from '../store/peers/peers.ts'
 import type { Shape } from './extents.ts'
 import type { FilledStores } from './filled-stores.ts'
 import { Reader } from './reader.ts'
+import { rewrite } from './rewrite.ts'
 
 export class Readers implements AsyncDisposable {
   readonly #run: Run
@@ -38,6 +39,15 @@ export class Readers implements AsyncDisposable {
     }
     const own = readers.filter(reader => this.#shared.get(reader.store) !== reader)
     return Object.assign(readers, { [Symbol.asyncDispose]: () => closeAll(own) })
+  }
+
+  /** Waymark's reader of a store that was truncated and levelled. It is warmed up. */
+  async openRewritten(shape: Shape): Promise<Reader> {
+    const folder = await this.#filled.copy(WAYMARK, shape)
+    await rewrite(folder, shape)
+    const reader = await Reader.open(this.#run, { store: WAYMARK, folder, shape, options: {} })
+    await reader.warmUp('kept')
+    return reader
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -39,6 +39,8 @@ const BY_SIZE = {
 const OTHERS: Record<string, [title: string, run: (context: ScaleContext) => Promise<void>]> = {
   caller: ["Look up any offset with readPath 'caller', per CPU second", reads.runCaller],
   'large-cache': ['The same with a block cache of 512 MiB', reads.runLargeCache],
+  rewritten: ['Look up behind truncated and replaced extents, per CPU second', reads.runRewritten],
+  paged: ['Look up any offset with paged indexes, per CPU second', reads.runPaged],
   growth: ['Misses in the largest store against six million, per CPU second', reads.runGrowth],
   'hot-shard': ['Look up in one hot shard of eight, per CPU second', reads.runHotShard],
   timestamps: ['Look up any timestamp, per CPU second', reads.runTimestamps],

@@ -10,7 +10,7 @@ import { benchSmall } from './bench-program.ts'
 
 test('packs make no data set larger, and halve steady partitions', async () => {
   const { figures } = await benchSmall(['tables'])
-  assert.equal(figures.length, 7)
+  assert.equal(figures.length, 8)
   for (const { workload, details = {} } of figures) {
     const share = details['data format 4'] / details['data format 3']
     // The broker's few extents are not the same in each run, and may be too few for a pack.

@@ -1,9 +1,14 @@
 /** The data sets of the suite `tables`. Each fills a store, and returns its partitions. */
+import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { Kafka, logLevel } from 'kafkajs'
 import type { Metastore, TopicPartition } from 'waymark'
 import { Random } from '../../../bench/harness/random.ts'
 import { append, groupsOf, partitionsOf } from '../../../bench/scale/extents.ts'
+import { Mismatches } from '../../../examples/replay/mismatches.ts'
+import { ObjectIds } from '../../../examples/replay/object-ids.ts'
+import { replay } from '../../../examples/replay/replaying.ts'
+import { findTraceFolder, readAnswers, readTrace } from '../../../examples/replay/trace.ts'
 import { Broker } from '../../src/index.ts'
 import { withClient } from '../../test/support/wire-client.ts'
 
@@ -122,12 +127,24 @@ const produced: Fill = async (metastore, extents) => {
   )
 }
 
+/** The whole trace of `npm run replay`, however many extents are asked for. */
+const traced: Fill = async metastore => {
+  const folder = findTraceFolder()
+  const { operations } = readTrace(folder)
+  const ids = await ObjectIds.preregister(metastore, operations)
+  const mismatches = new Mismatches()
+  await replay({ metastore, ids, operations, inFlight: 64, mismatches, part: folder }, 0, () => {})
+  assert.deepEqual(mismatches.lines(), [])
+  return readAnswers(folder).partitions.map(({ topicPartition }) => topicPartition)
+}
+
 // biome-ignore format: a table
 export const DATA_SETS: Readonly<Record<string, readonly [title: string, fill: Fill]>> = {
   steady: ['Steady partitions, 50 in an object', steady],
   late: ['Timestamps out of order', generated({ length: 500, width: 50, lateMs: DAY_MS })],
   skewed: ['Skewed partitions', generated({ length: 30, width: 60, isSkewed: true })],
   broker: ["A broker's extents", produced],
+  trace: ['The replay trace, with replacements and retention', traced],
   single: ['One extent in an object', generated({ length: 1000, width: 1 })],
   sparse: ['Six extents in a partition', generated({ length: 6, width: 50 })],
   rare: ['Three extents in a partition', generated({ length: 3, width: 50 })],
