@@ -130,6 +130,6 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/shared/tables/table-files.ts',
     find: 'mustPage ? [true] : [false, true]',
     replacement: '[false, true]',
-    test: ['test/store/cold/table-opens.test.ts', 'paged: synchronous'],
+    test: ['test/store/cold/table-opens.test.ts', 'each table is opened once'],
   },
 ]
