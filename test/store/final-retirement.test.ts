@@ -118,15 +118,21 @@ test('a cluster that is retired during its own collection keeps its checkpoints'
 
 test("a cluster that is retired while its source is collected keeps the source's objects", async t => {
   const { bucket, source, copy, restore, retire } = await drill(t, 0)
+  // The copy has no row for this object, so only the sibling keeps it.
+  await append(source, 1)
+  await source.flush()
   const sibling = await restore('sibling')
   await Promise.all([source.close(), sibling.close()])
   await retire()
   let isRetired = false
-  // After the note has become final, the collector lists the notes, reads them, and lists again.
+  // The collector makes the note final, and reads it back. Then it lists the notes, reads them,
+  // and lists the clusters. The sibling is retired between these two listings.
   bucket.intercept(NOTE_PUT, () => {
-    bucket.intercept({ ...NOTE_PUT, method: 'get' }, async () => {
-      await retire(sibling.clusterId)
-      isRetired = true
+    bucket.intercept({ method: 'list', key: /^cluster\/$/, times: 1 }, () => {
+      bucket.intercept({ ...NOTE_PUT, method: 'get' }, async () => {
+        await retire(sibling.clusterId)
+        isRetired = true
+      })
     })
   })
   assert.equal((await copy.collectGarbage()).objects, 0)
