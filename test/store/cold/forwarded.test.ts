@@ -6,6 +6,8 @@ import assert from 'node:assert/strict'
 import { after, before, mock, test } from 'node:test'
 import { Formula } from '../../../bench/cold/formula.ts'
 import { Metastore, type ReadOptions, type TopicPartition } from '../../../src/index.ts'
+import { ConfirmedReads } from '../../../src/main/cluster/confirmed-reads.ts'
+import { UNCONFIRMED } from '../../../src/main/shard/read-route.ts'
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
@@ -16,6 +18,13 @@ import { TABLE_ANSWERS } from './scene.ts'
 
 const AT_LEADER = { consistency: 'leader' } as const
 const NOTE = Uint8Array.of(1)
+
+// A follower serves such reads itself if its confirmation is quick. Here it always forwards them.
+const { confirm } = ConfirmedReads.prototype
+const FAILED = Promise.resolve(UNCONFIRMED)
+ConfirmedReads.prototype.confirm = function (shard, isOptional) {
+  return isOptional ? FAILED : confirm.call(this, shard, isOptional)
+}
 
 const bucket = new TestBucket()
 const tasks = mock.method(IoPool.prototype, 'run')
