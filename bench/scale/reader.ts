@@ -66,7 +66,7 @@ export class Reader implements AsyncDisposable {
   readonly #settings: ReaderSettings
   readonly #child: Child
   readonly #calls: CallNames
-  /** What each call has done in trials. */
+  /** The rows and the CPU time of the trials so far, by call. */
   readonly #trials = new Map<string, Trials>()
 
   private constructor(run: Run, settings: ReaderSettings, child: Child, calls: CallNames) {
