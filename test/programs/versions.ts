@@ -1,47 +1,27 @@
 /**
  * `npm run dev -- test:versions`: runs the first program of the README, the replay example and a
- * store under the permission model on every supported Node version. The binaries are packages of
- * the npm registry, 200 MB to download. They are installed into .build, which the next compilation
- * empties.
+ * store under the permission model on every supported Node version.
  */
 import { execFile } from 'node:child_process'
 import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { snippetsOf } from './docs/snippets.ts'
+import { binaryOf, installBinaries, VERSIONS } from './node-binaries.ts'
 import { underPermissionModel } from './permission-model.ts'
 
-/** The registry has these for Linux on x64 and arm64. The first is the oldest that is supported. */
-const VERSIONS = ['20.19.0', '22.24.0', '24.24.0', '26.15.1']
 /** Ten times what a program takes on an idle machine. */
 const TIMEOUT_MS = 120_000
 
 const root = join(import.meta.dirname, '../../..')
-const binaries = join(root, '.build/node-versions')
 const execute = promisify(execFile)
-
-/** False when the registry lacks one of the versions for this system and processor. */
-async function installBinaries(): Promise<boolean> {
-  const name = `node-${process.platform}-${process.arch}`
-  const packages = VERSIONS.map(version => `node-${version}@npm:${name}@${version}`)
-  const options = ['--prefix', binaries, '--ignore-scripts', '--no-audit', '--no-fund']
-  try {
-    await execute('npm', ['install', ...options, ...packages])
-    return true
-  } catch (error) {
-    const { stderr } = error as { stderr: string }
-    if (!/\b(E404|ETARGET)\b/.test(stderr)) throw error
-    console.log(`other Node versions are not tested: npm has no ${name} of ${VERSIONS.join(', ')}`)
-    return false
-  }
-}
 
 /** Below the project, where `import 'waymark'` finds the built package. */
 const folderOf = (version: string): string => join(root, '.build/on-node', version)
 
 /** @throws Error with all output, when the program fails or its output ends differently */
 async function run(version: string, what: string, args: string[], end: string): Promise<void> {
-  const node = join(binaries, `node_modules/node-${version}/bin/node`)
+  const node = binaryOf(version)
   const options = { cwd: folderOf(version), timeout: TIMEOUT_MS, killSignal: 'SIGKILL' } as const
   const ended = await execute(node, args, options).catch(error => error)
   if (!(ended instanceof Error) && ended.stdout.endsWith(end)) return

@@ -1,0 +1,51 @@
+/** The parts of the product, each with its tests of all tiers and the installs that they need. */
+
+export interface Part {
+  /** Completes "Run it after a change to". */
+  readonly subject: string
+  /** Names for `.ci/install`. */
+  readonly installs: readonly string[]
+  /** Matches the sources of its test files. */
+  readonly tests: RegExp
+}
+
+const CLIENTS = ['kcat', 'python', 'kafka']
+
+export const PARTS: Readonly<Record<string, Part>> = {
+  requests: {
+    subject: "the broker's requests, groups or transactions, or its produce path",
+    installs: CLIENTS,
+    tests: /^broker\/test\/(kafka|chaos|history|groups|transactions|markers)\//,
+  },
+  clients: {
+    subject: "the broker's listeners, security, quotas or protocol versions",
+    installs: [...CLIENTS, 'postgres'],
+    tests: /^broker\/test\/(clients|programs|network)\//,
+  },
+  logs: {
+    subject: "the broker's logs, memory, maintenance or restore",
+    installs: [...CLIENTS, 'ceph', 'buckets'],
+    tests:
+      /^broker\/test\/((log|fast|moments|restore|replica|soak|wide|upkeep|compaction)\/|[\w-]*memory)/,
+  },
+  storage: {
+    subject: 'tables, recovery, garbage collection or a kind of bucket',
+    installs: ['ceph', 'buckets'],
+    tests: /^test\/(shared\/bucket\/|store\/(cold|recovery|real-servers|s3)|simulation\/garbage)/,
+  },
+  cluster: {
+    subject: 'Raft, the connections between members, or a timeout',
+    installs: ['network', 'ceph', 'buckets'],
+    tests: /^test\/(simulation\/(core|nodes)|network|store\/cluster|programs\/chaos)\//,
+  },
+  upgrades: {
+    subject: 'a stored or wire format, or the public surface',
+    installs: ['ceph'],
+    tests: /^(broker\/)?test\/releases\//,
+  },
+  programs: {
+    subject: 'the commands, examples, benchmarks or packages',
+    installs: [...CLIENTS, 'network', 'ceph', 'buckets'],
+    tests: /^(test\/(main\/cli\/|programs\/(?!chaos))|broker\/test\/(bench|package))/,
+  },
+}
