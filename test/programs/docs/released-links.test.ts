@@ -1,7 +1,7 @@
 /**
  * Goal: the pages and sections that a released version names in its messages, alerts, deployment
  * files and comments still exist, because its users follow those references into the newest manual.
- * Method: a list of all such references in 0.5.0 and 0.6.0. A page that is named
+ * Method: a list of all such references in 0.5.0 to 0.7.0. A page that is named
  * for a topic which has moved keeps an anchor, with a link to the new place.
  * To rename one of these headings, keep its old anchor beside it as `<a id="old-name"></a>`.
  */
@@ -17,6 +17,7 @@ const NAMED: Record<string, readonly string[]> = {
   'broker/options.md': [],
   'broker/security.md': [],
   'broker/testing.md': [],
+  'getting-started.md': [],
   'inside/architecture.md': [],
   'inside/contributing.md': [],
   'inside/formats.md': [
@@ -41,6 +42,7 @@ const NAMED: Record<string, readonly string[]> = {
   'run/metrics.md': [],
   'run/restore.md': [],
   'run/sizing.md': [],
+  'run/upgrade-older.md': [],
   'run/upgrade.md': ['from-010'],
   'store/calls.md': [],
   'store/errors.md': [],
