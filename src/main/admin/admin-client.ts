@@ -43,7 +43,8 @@ export class AdminClient {
     const context = netContext({ ...ADMIN_IDENTITY, nodeId, logger: SILENT }, handlers, sockets)
     const client = new AdminClient(addressText(options), context)
     return await new Promise((resolve, reject) => {
-      const socket = dialMember(context, ADMIN_IDENTITY.nodeId, options, greeting => {
+      const socket = dialMember(context, ADMIN_IDENTITY.nodeId, options, (greeting, lookup) => {
+        if (lookup !== undefined) return reject(new MetastoreError('UNAVAILABLE', lookup.message))
         if ('refusal' in greeting) return reject(refused(greeting.refusal, client.#address))
         const pings = clock.setInterval(
           () => client.#connection?.tick(),

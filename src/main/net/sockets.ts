@@ -14,6 +14,7 @@ import {
 } from 'node:tls'
 import { promisify } from 'node:util'
 import { invalidRequest } from '../../codec/errors.ts'
+import type { DialOptions } from '../../shared/system/connect-timer.ts'
 import { expectTlsFeature } from '../../shared/system/tls.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import type { Refused } from './handshake.ts'
@@ -107,9 +108,10 @@ export class Sockets {
   }
 
   /** @param onReady called when frames can go through the socket */
-  dial({ host, port }: PeerAddress, onReady: () => void): Socket {
+  dial({ host, port }: PeerAddress, options: DialOptions, onReady: () => void): Socket {
+    const target = { ...options, host, port }
     const [outer, inner] = [this.#layers.at(0), this.#layers.at(1)]
-    let socket = outer ? connectTls({ ...outer.client, host, port }) : connectPlain({ host, port })
+    let socket = outer ? connectTls({ ...outer.client, ...target }) : connectPlain(target)
     socket.setNoDelay(true)
     if (inner !== undefined) socket = connectTls({ ...inner.client, socket })
     socket.once(outer ? 'secureConnect' : 'connect', onReady)
