@@ -1,12 +1,15 @@
 /**
  * Linearizable reads of one group that wait for the index that they must see. Reads of one turn of
- * the event loop share a question to the leader, and its promise. When the question or its answer
- * is lost, it is asked again.
+ * the event loop share a question to the leader, and its promise. A question or its answer may be
+ * lost, or only slow. So an overdue question is kept, and a further one is asked.
+ *
+ * Invariant: an answer releases the reads of its own question and of earlier ones, which all began
+ * before it was asked. It never releases a later read, which may have to see a newer write.
  */
 import { MetastoreError } from '../../codec/errors.ts'
 
-/** Ticks after which a question counts as lost. */
-const LOST_TICKS = 3
+/** Ticks after which the newest question is followed by another. */
+const OVERDUE_TICKS = 3
 
 /** All reads of a turn. */
 class Waiter {
@@ -19,15 +22,11 @@ class Waiter {
   })
 }
 
-interface Question {
-  waiters: Waiter[]
-  ticks: number
-}
-
 export class GroupReads {
   readonly #ask: (context: number) => boolean
-  /** By context. */
-  readonly #asked = new Map<number, Question>()
+  /** By context, ascending. A question that only follows an overdue one has no waiters. */
+  readonly #asked = new Map<number, Waiter[]>()
+  #ticksSinceQuestion = 0
   #unasked: Waiter[] = []
   readonly #ticksMax: number
   /** The waiter of this turn, also in #unasked. */
@@ -63,17 +62,23 @@ export class GroupReads {
 
   send(): void {
     this.#newest = undefined
-    if (this.#unasked.length === 0) return
+    const isOverdue = this.#asked.size > 0 && this.#ticksSinceQuestion >= OVERDUE_TICKS
+    if (this.#unasked.length === 0 && !isOverdue) return
     const context = this.#context++
     // Without a leader the reads wait for the next tick.
     if (!this.#ask(context)) return
-    this.#asked.set(context, { waiters: this.#unasked, ticks: 0 })
+    this.#asked.set(context, this.#unasked)
+    this.#ticksSinceQuestion = 0
     this.#unasked = []
   }
 
   /** The answer to a question. Duplicates are ignored. */
   release(context: number, index: number): void {
-    for (const { resolve } of this.#take(context)) resolve(index)
+    if (!this.#asked.has(context)) return
+    for (const asked of this.#asked.keys()) {
+      if (asked > context) break
+      for (const { resolve } of this.#take(asked)) resolve(index)
+    }
   }
 
   /** The question is lost, for example because the leader has changed: it is asked again. */
@@ -82,16 +87,20 @@ export class GroupReads {
   }
 
   #take(context: number): readonly Waiter[] {
-    const question = this.#asked.get(context)
+    const waiters = this.#asked.get(context)
     this.#asked.delete(context)
-    return question?.waiters ?? []
+    return waiters ?? []
   }
 
   tick(): void {
     this.#unasked = this.#refuseOld(this.#unasked)
-    for (const [context, question] of this.#asked) {
-      question.waiters = this.#refuseOld(question.waiters)
-      if (++question.ticks >= LOST_TICKS) this.drop(context)
+    this.#ticksSinceQuestion++
+    let isAwaited = false
+    for (const [context, waiters] of this.#asked) {
+      const left = this.#refuseOld(waiters)
+      isAwaited ||= left.length > 0
+      if (isAwaited) this.#asked.set(context, left)
+      else this.#asked.delete(context)
     }
   }
 

@@ -28,8 +28,8 @@ test('reads of a turn share a question, later ones do not', async () => {
   assert.notEqual(third, first)
   reads.send()
   assert.deepEqual(questions, [FIRST, FIRST + 1])
-  reads.release(FIRST + 1, 8)
   reads.release(FIRST, 7)
+  reads.release(FIRST + 1, 8)
   assert.deepEqual(await Promise.all([first, second, third]), [7, 7, 8])
 })
 
@@ -45,6 +45,47 @@ test('a question whose answer was lost is asked again, with the newer reads', as
   reads.release(FIRST + 1, 9)
   assert.deepEqual(questions, [FIRST, FIRST + 1])
   assert.deepEqual(await Promise.all([first, second]), [9, 9])
+})
+
+function tick(reads: GroupReads, count: number): void {
+  for (let i = 0; i < count; i++) {
+    reads.tick()
+    reads.send()
+  }
+}
+
+test('a late answer releases its own read, and no later one', async () => {
+  const { reads, questions } = readsAsking()
+  const first = reads.ask()
+  reads.send()
+  tick(reads, 7)
+  assert.deepEqual(questions, [FIRST, FIRST + 1, FIRST + 2])
+  const second = reads.ask()
+  reads.send()
+  for (const [i, context] of questions.entries()) reads.release(context, 5 + i)
+  assert.deepEqual(await Promise.all([first, second]), [5, 8])
+  assert.ok(reads.isIdle)
+})
+
+test('an answer releases the earlier reads whose answers were lost', async () => {
+  const { reads } = readsAsking()
+  const first = reads.ask()
+  reads.send()
+  tick(reads, 3)
+  // This node may have asked such a question before a restart.
+  reads.release(FIRST + 1000, 1)
+  reads.release(FIRST + 1, 9)
+  assert.equal(await first, 9)
+})
+
+test('no question is kept or asked for a read that has timed out', async () => {
+  const { reads, questions } = readsAsking()
+  const read = reads.ask()
+  reads.send()
+  tick(reads, 200)
+  await assert.rejects(read, { code: 'UNAVAILABLE' })
+  assert.equal(questions.length, 34)
+  assert.ok(reads.isIdle)
 })
 
 test('without a leader reads wait, and are refused at the end', async () => {
