@@ -14,6 +14,7 @@ import {
   broadcastAppend,
   broadcastCommit,
   broadcastHeartbeat,
+  retryProbe,
   sendAppend,
   sendTimeoutNow,
 } from './replication.ts'
@@ -145,10 +146,12 @@ function feed(raft: Raft, progress: Progress, { from, index }: Message): void {
 
 function handleHeartbeatResponse(raft: Raft, progress: Progress, received: Message): void {
   progress.isActive = true
-  progress.flowPaused = false
-  // Appends may have been lost. An empty one finds out, also when the window is full.
-  if (progress.match < raft.log.lastIndex || progress.state === 'probe') {
-    sendAppend(raft, received.from, true)
+  if (!retryProbe(raft, received.from, progress)) {
+    progress.flowPaused = false
+    // Appends may have been lost. An empty one finds out, also when the window is full.
+    if (progress.match < raft.log.lastIndex || progress.state === 'probe') {
+      sendAppend(raft, received.from, true)
+    }
   }
   raft.reads.answer(received.from, received.round)
   confirmReads(raft)

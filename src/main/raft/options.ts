@@ -41,6 +41,11 @@ export interface RaftOptions extends RaftLimits {
    */
   readonly quickElections: boolean
   /**
+   * An unanswered probe is repeated without its entries, which may still be on their way. Default
+   * on. etcd repeats them for each response to a heartbeat.
+   */
+  readonly emptyRetries: boolean
+  /**
    * A leader that hears from no majority steps down, and members that hear from a leader vote for
    * no other one (dissertation 6.2, 4.2.3). Default on.
    */
@@ -90,6 +95,7 @@ export const RAFT_DEFAULTS: Omit<RaftOptions, 'id' | 'electionTicks' | 'random'>
   others: () => [],
   preVote: true,
   quickElections: true,
+  emptyRetries: true,
   checkQuorum: true,
   leaseMs: 0,
   sendsTermTo: () => false,

@@ -61,6 +61,18 @@ export function sendAppend(raft: Raft, to: number, evenIfEmpty: boolean): boolea
   return true
 }
 
+/**
+ * Repeats an unanswered probe without its entries. The response to either one ends the wait.
+ * @returns false if there is no such probe, or if the log no longer reaches back to it
+ */
+export function retryProbe(raft: Raft, to: number, { state, flowPaused, next }: Progress): boolean {
+  if (!raft.options.emptyRetries || state !== 'probe' || !flowPaused) return false
+  const logTerm = raft.log.term(next - 1)
+  if (logTerm === undefined) return false
+  raft.send('append', to, { index: next - 1, logTerm, commit: raft.log.committed })
+  return true
+}
+
 /** Sends a snapshot, unless the member is silent: it would get one after the other. */
 function sendSnapshot(raft: Raft, to: number, progress: Progress): boolean {
   if (!progress.isActive) return false

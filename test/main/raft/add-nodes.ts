@@ -36,6 +36,7 @@ function settingsOf(command: Command): Omit<RaftSettings, 'id'> {
     random: drawing(numbers(command.options.get('random'))),
     preVote: isOn(command, 'prevote'),
     quickElections: isOn(command, 'quick-elections'),
+    emptyRetries: isOn(command, 'empty-retries'),
     checkQuorum: isOn(command, 'checkquorum'),
     stepDownOnRemoval: isOn(command, 'step-down-on-removal'),
     skipChangeChecks: isOn(command, 'disable-conf-change-validation'),

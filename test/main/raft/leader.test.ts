@@ -123,3 +123,21 @@ test('a transfer to a voter ends when that is removed', () => {
   assert.deepEqual(cluster.group(1).status().configuration.voters, [1, 2])
   assert.ok(cluster.group(1).propose([proposal(1)]))
 })
+
+test('an unanswered probe is repeated without its entries, and a lost one is made up for', () => {
+  const cluster = led()
+  cluster.cut.add(2)
+  cluster.group(1).reportUnreachable(2)
+  cluster.group(1).propose([proposal(1000)])
+  cluster.settle()
+  cluster.cut.clear()
+  cluster.group(1).step(message('heartbeatResponse', 1, { from: 2, term: cluster.group(1).term }))
+  const retries = cluster.turn(1)
+  assert.deepEqual(
+    retries.map(({ type, entries }) => [type, entries.length]),
+    [['append', 0]],
+  )
+  cluster.deliver(retries)
+  cluster.settle()
+  assert.equal(progressOf(cluster, 2).match, cluster.group(1).lastIndex)
+})
