@@ -37,8 +37,10 @@ import { Requests } from './requests.ts'
 const FAREWELL_MS = 1000
 /** Answers and pings may exceed backlogBytesMax by this factor. Then the connection is closed. */
 const BACKLOG_FACTOR = 4
-/** Between two pongs while a frame comes in slowly. */
-const PARTIAL_PONG_MS = 100
+/** Between two pongs while a frame comes in slowly, or bulk data does. */
+const PROGRESS_PONG_MS = 100
+/** So many bytes since the last such pong count as bulk data. */
+const BULK_BYTES = 8192
 
 const PING = emptyFrame(FRAME_PING)
 const PONG = emptyFrame(FRAME_PONG)
@@ -52,6 +54,14 @@ type Received =
   | 'ping'
   | 'pong'
 
+/** What a connection needs of its bypass (bypass.ts). */
+interface OwnBypass {
+  take(socket: Socket, reader: FrameReader): void
+  offer(group: number, message: Message): void
+  tick(): void
+  close(): void
+}
+
 export class Connection {
   readonly peer: number
   readonly requests: Requests
@@ -60,10 +70,14 @@ export class Connection {
   readonly #context: NetContext
   readonly #onEnd: () => void
   readonly #outbox: Outbox
-  /** How many have come: each shows that the peer gets this node's bytes. */
+  bypass: OwnBypass | undefined
+  /** Counts the signs that the peer gets this node's packets: pongs, and bulk data that flows. */
   pongs = 0
-  /** Since when bytes have come that complete no frame. */
-  #partialSinceMs: number | undefined
+  bytesReceived = 0
+  /** Since when bulk data has come, or bytes that complete no frame. */
+  #busySinceMs: number | undefined
+  /** bytesReceived at the last pong that no ping had asked for. */
+  #reportedBytes = 0
   #isEnded = false
   #hasHeard = false
   #silentPings = 0
@@ -88,6 +102,15 @@ export class Connection {
     this.requests = new Requests(peer, context, this.#outbox)
   }
 
+  /** See Outbox, also for the next one. */
+  get bytesSent(): number {
+    return this.#outbox.bytesSent
+  }
+
+  get backlogBytes(): number {
+    return this.#outbox.backlogBytes
+  }
+
   /** Begins to read. May call handlers before it returns. */
   start(): void {
     this.#reader.frameBytesMax = FRAME_BYTES_MAX
@@ -102,6 +125,7 @@ export class Connection {
 
   /** @returns false if it was dropped. @throws INVALID_REQUEST for a message that does not fit */
   send(group: number, message: Message): boolean {
+    this.bypass?.offer(group, message)
     if (this.#isEnded || this.#outbox.backlogBytes >= this.#context.limits.backlogBytesMax) {
       return false
     }
@@ -114,6 +138,7 @@ export class Connection {
    * loop was held up, this node reads what came meanwhile before the next call.
    */
   tick(): void {
+    this.bypass?.tick()
     const { silentPingsMax, backlogBytesMax } = this.#context.limits
     const { backlogBytes } = this.#outbox
     const hasMoved = this.#outbox.hasMoved()
@@ -153,6 +178,7 @@ export class Connection {
 
   #finish(): void {
     this.#isEnded = true
+    this.bypass?.close()
     this.requests.end()
     const socket = this.#socket
     if (!socket.destroyed) {
@@ -166,19 +192,24 @@ export class Connection {
     if (this.#isEnded) return
     this.#hasHeard = true
     this.#context.traffic.bytesReceived += chunk.length
+    this.bytesReceived += chunk.length
     this.#reader.push(chunk)
     const { framesReceived } = this.#context.traffic
     this.#handleFrames()
-    if (this.#context.traffic.framesReceived === framesReceived) this.#onPartialFrame()
-    else this.#partialSinceMs = undefined
+    const isPartial = this.#context.traffic.framesReceived === framesReceived
+    const isBulk = this.bytesReceived - this.#reportedBytes >= BULK_BYTES
+    if (isPartial || isBulk) this.#reportProgress(isBulk)
+    else this.#busySinceMs = undefined
   }
 
-  /** A large frame on a slow link holds up all questions. Pongs tell that the link is not cut. */
-  #onPartialFrame(): void {
+  /** On a slow link, the peer's pings wait behind its data. Pongs tell it that the link works. */
+  #reportProgress(isBulk: boolean): void {
     const now = this.#context.clock.nowMs()
-    this.#partialSinceMs ??= now
-    if (now - this.#partialSinceMs < PARTIAL_PONG_MS || this.#isEnded) return
-    this.#partialSinceMs = now
+    this.#busySinceMs ??= now
+    if (now - this.#busySinceMs < PROGRESS_PONG_MS || this.#isEnded) return
+    this.#busySinceMs = now
+    this.#reportedBytes = this.bytesReceived
+    if (isBulk) this.pongs++
     this.#outbox.addFrame(PONG)
   }
 

@@ -4,7 +4,7 @@ import type { GroupMessage } from '../../codec/raft/raft-messages.ts'
 import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import type { Identity } from './handshake.ts'
 import { Incidents } from './incidents.ts'
-import { TRANSPORT_LIMITS, type TransportLimits, type TransportOptions } from './options.ts'
+import { limitsOf, type TransportLimits, type TransportOptions } from './options.ts'
 import type { Sockets } from './sockets.ts'
 
 /** A request of another member. */
@@ -82,7 +82,7 @@ export function netContext(
   } = options
   return {
     identity: { clusterId, fingerprint, nodeId, rack, wireVersions },
-    limits: { ...TRANSPORT_LIMITS, ...options.limits },
+    limits: limitsOf(options),
     clock,
     random: options.random ?? Math.random,
     sockets,

@@ -6,8 +6,7 @@
 import { once } from 'node:events'
 import type { Server, Socket } from 'node:net'
 import type { NetContext } from './context.ts'
-import type { FrameReader } from './frame-reader.ts'
-import { exchangeHellos } from './handshake.ts'
+import { exchangeHellos, type Greeted } from './handshake.ts'
 import type { Refusal } from './incidents.ts'
 import { addressText, type PeerAddress } from './options.ts'
 
@@ -19,7 +18,7 @@ interface Stranger {
 }
 
 /** Called when a member has connected. The socket is paused. */
-export type MemberArrival = (peer: number, socket: Socket, reader: FrameReader) => void
+export type MemberArrival = (socket: Socket, greeted: Greeted) => void
 
 export class Listener {
   readonly #context: NetContext
@@ -93,7 +92,7 @@ export class Listener {
     if (socket !== raw) socket.on('error', () => raw.destroy())
     exchangeHellos(socket, this.#context.identity, undefined, greeting => {
       if ('refusal' in greeting) this.#refuse(raw, greeting.refusal, greeting.why)
-      else if (this.#forget(raw)) this.#onMember(greeting.peer, socket, greeting.reader)
+      else if (this.#forget(raw)) this.#onMember(socket, greeting)
     })
   }
 

@@ -3,6 +3,7 @@ import { BlockList, isIP } from 'node:net'
 import type { VersionRange } from '../../codec/versions.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Clock } from './clock.ts'
+import { networkLimitMs } from './network-limit.ts'
 
 export interface PeerAddress {
   readonly host: string
@@ -36,6 +37,10 @@ export interface TransportOptions {
   /** For TLS with a key that is derived from this text. With `tls`, a member needs both. */
   readonly secret?: string | undefined
   readonly logger: Logger
+  /** The time limits grow with it (network-limit.ts). */
+  readonly electionTimeoutMs?: number
+  /** Without it, connections get no bypass (bypass.ts). */
+  readonly heartbeatIntervalMs?: number
   readonly limits?: Partial<TransportLimits>
   /** Default: the system's. */
   readonly clock?: Clock
@@ -69,6 +74,19 @@ export const TRANSPORT_LIMITS = {
   reconnectMsMin: 50,
   /** The longest such wait. */
   reconnectMsMax: 2000,
+}
+
+export function limitsOf(
+  options: Pick<TransportOptions, 'electionTimeoutMs' | 'limits'>,
+): TransportLimits {
+  const { handshakeTimeoutMs, pingIntervalMs, silentPingsMax } = TRANSPORT_LIMITS
+  const silenceMs = networkLimitMs(silentPingsMax * pingIntervalMs, options)
+  return {
+    ...TRANSPORT_LIMITS,
+    handshakeTimeoutMs: networkLimitMs(handshakeTimeoutMs, options),
+    silentPingsMax: Math.ceil(silenceMs / pingIntervalMs),
+    ...options.limits,
+  }
 }
 
 const LOOPBACK = new BlockList()

@@ -26,6 +26,8 @@ interface Outgoing {
 const SPARE_BYTES_MAX = 1_048_576
 
 export class Outbox {
+  /** All bytes that the socket was given. */
+  bytesSent = 0
   readonly #socket: Socket
   readonly #self: number
   readonly #traffic: Traffic
@@ -99,6 +101,7 @@ export class Outbox {
       if (request !== undefined) request.isSent = true
       this.#traffic.framesSent++
       this.#traffic.bytesSent += frame.length
+      this.bytesSent += frame.length
       this.#socket.write(frame, onWritten)
     }
     this.#socket.uncork()
