@@ -1,6 +1,7 @@
 /**
- * npm run dev -- sim [--nodes] --from A --count N: runs the seeds A to A + N - 1, of the Raft core
- * or of whole nodes. The first that fails ends it, with its transcript in a file. With --failovers
+ * npm run dev -- sim [--nodes | --slow] --from A --count N: runs the seeds A to A + N - 1, of the
+ * Raft core, of whole nodes, or of whole nodes under a lasting slow condition.
+ * The first that fails ends it, with its transcript in a file. With --failovers
  * it kills a leader of many groups for each seed, and prints how long they were without one.
  */
 import { writeFileSync } from 'node:fs'
@@ -11,10 +12,12 @@ import { failovers } from './core/failover.ts'
 import { SimulationFailure } from './core/failure.ts'
 import { simulate } from './core/simulation.ts'
 import { simulateNodes } from './nodes/simulation.ts'
+import { simulateSlowNodes } from './nodes/slow-play.ts'
 
 const { values } = parseArgs({
   options: {
     nodes: { type: 'boolean', default: false },
+    slow: { type: 'boolean', default: false },
     failovers: { type: 'boolean', default: false },
     from: { type: 'string', default: '1' },
     count: { type: 'string', default: '1000' },
@@ -41,9 +44,10 @@ async function runFailovers(): Promise<void> {
 
 async function runSeeds(): Promise<void> {
   const sum: Record<string, number> = {}
+  const run = values.slow ? simulateSlowNodes : values.nodes ? simulateNodes : simulate
   const startedAt = performance.now()
   for (let seed = from; seed < from + count; seed++) {
-    const outcome = values.nodes ? await simulateNodes(seed) : simulate(seed)
+    const outcome = await run(seed)
     for (const [name, value] of Object.entries(outcome)) sum[name] = (sum[name] ?? 0) + value
   }
   const seconds = ((performance.now() - startedAt) / 1000).toFixed(1)

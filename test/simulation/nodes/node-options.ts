@@ -37,6 +37,7 @@ export function checkedOptions(options: NodeOptions): CheckedOptions {
     cluster: {
       ...{ nodeId, electionTimeoutMs, heartbeatIntervalMs, replicationFactor: 1 },
       listen: addressOf(nodeId),
+      readLeases: settings.readLeases,
       insecure: true,
       members: [...members],
     },

@@ -5,8 +5,6 @@ import type { Engine } from '../../../src/main/node/engine.ts'
 import { type ClientsOptions, REFUSALS } from './clients.ts'
 
 const RETRY_MS = 20
-/** Then the call is made at another node as well, while the first may still carry it out. */
-const PATIENCE_MS = 2500
 
 export class PersistentCalls {
   readonly #options: ClientsOptions
@@ -69,7 +67,7 @@ export class PersistentCalls {
       else end(() => settled(outcome, wasInDoubt))
     }
     trace(() => `${name} at node ${id}`)
-    queue.after(PATIENCE_MS, () => end(() => again(true)))
+    queue.after(this.#options.settings.patienceMs, () => end(() => again(true)))
     host.run(() => {
       send(metastoreOf(open)).then(told, (error: unknown) => {
         if (error instanceof MetastoreError) told(error)

@@ -17,8 +17,6 @@ import type { SimNode } from './sim-node.ts'
 const REGISTRANTS = 2
 const THINK_MS = 300
 const RETRY_MS = 20
-/** Then it is sent to another node as well, while the first may still do it. */
-const PATIENCE_MS = 2500
 const REPEATED_PERCENT = 30
 const REPEATED_AFTER_MS = 3000
 const OBJECTS_MAX = 3
@@ -112,7 +110,7 @@ export class Registrants extends Callers {
       isOver = true
     }
     const again = (): void => this.#repeat(request, done)
-    queue.after(PATIENCE_MS, () => end(again))
+    queue.after(this.#options.settings.patienceMs, () => end(again))
     this.#ask(node, request, isAnswered =>
       end(isAnswered ? done : () => queue.after(RETRY_MS, again)),
     )

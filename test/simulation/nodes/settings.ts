@@ -8,6 +8,12 @@ export interface NodeSettings {
   readonly workers: number
   readonly electionTimeoutMs: number
   readonly heartbeatIntervalMs: number
+  readonly readLeases: boolean
+  /**
+   * 'packets' may be lost, doubled and reordered (peers.ts). 'tcp' runs the product's transport
+   * (tcp.ts). With 'mixed tcp', the nodes with even ids speak the previous wire version.
+   */
+  readonly transport: 'packets' | 'tcp' | 'mixed tcp'
   readonly durability: 'fsync' | 'os'
   readonly segmentBytesMax: number
   readonly memtableBytesMax: number
@@ -21,6 +27,8 @@ export interface NodeSettings {
   readonly blockCacheBytesMax: number
   readonly tableMemoryBytesMax: number
   readonly clients: number
+  /** Then a caller asks another node as well, while the first may still carry the call out. */
+  readonly patienceMs: number
   readonly keys: number
   /** The greatest; most are small. */
   readonly valueBytesMax: number
@@ -49,6 +57,8 @@ export function drawSettings(dice: Dice, seed: number): NodeSettings {
     workers,
     electionTimeoutMs: 300,
     heartbeatIntervalMs: dice.pick([50, 100]),
+    readLeases: false,
+    transport: 'packets',
     durability: 'fsync',
     segmentBytesMax: dice.pick([4096, 16_384, 65_536]),
     memtableBytesMax: dice.pick([4096, 16_384, 65_536]),
@@ -61,6 +71,7 @@ export function drawSettings(dice: Dice, seed: number): NodeSettings {
     blockCacheBytesMax: dice.pick([0, 65_536, 1_048_576]),
     tableMemoryBytesMax: dice.pick([0, 1_048_576]),
     clients: dice.whole(3, 8),
+    patienceMs: 2500,
     keys: dice.whole(2, 8),
     valueBytesMax: dice.pick([100, 1000, 5000]),
     readsPercent: dice.pick([30, 50, 70]),

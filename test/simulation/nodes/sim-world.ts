@@ -32,6 +32,8 @@ export interface SimWorldOptions {
   readonly cluster: ClusterFile
   readonly host: Host
   readonly wire: Wire
+  /** Replaces the packets of `wire`. */
+  readonly listen: NodeWorld['network']['listen']
   readonly dice: Dice
   readonly files: LogFiles
   readonly segmentBytesMax: number
@@ -68,10 +70,12 @@ export class SimWorld implements NodeWorld {
     this.network = {
       book,
       racks: new Racks({ nodeId: 0, rack: undefined, dataDir: undefined, logger: SILENT }),
-      listen: handlers => {
-        this.peers = new Peers(host, wire, handlers)
-        return this.peers
-      },
+      listen:
+        options.listen ??
+        (async (_, handlers) => {
+          this.peers = new Peers(host, wire, handlers)
+          return this.peers
+        }),
     }
     this.workers = {
       startWorker: this.#startWorker,
