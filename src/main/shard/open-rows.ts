@@ -138,7 +138,7 @@ class WaitingRows extends WaitingCall<'findByOffset'> {
   }
 
   protected onExtent(row: number): void {
-    this.#rows.batch.takeFound(row)
+    this.#rows.batch.answerFound(row)
     this.#inFiles++
     this.#endLoad()
   }

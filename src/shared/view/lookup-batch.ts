@@ -91,13 +91,14 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
     this.#idWords = idWords
   }
 
-  /** Answers a row after the passes. After end() it does nothing. */
+  /** Answers a row after the passes, in place of any earlier answer. Does nothing after end(). */
   answer(row: number, answer: LocatedExtent | MetastoreError): void {
     if (this.#objects !== undefined) this.#objects[row] = answer
     const columns = this.#columns
     if (columns === undefined) return
     const isError = answer instanceof MetastoreError
     if (isError) columns.errors.set(row, answer)
+    else columns.errors.delete(row)
     const extent = isError ? NO_EXTENT : answer
     parseUuid(extent.objectId, columns.objectIds, row * UUID_BYTES)
     columns.baseOffsets[row] = extent.baseOffset
@@ -135,6 +136,12 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
     if (this.#objects !== undefined) this.#objects[row] = foundExtent()
     else if (this.#columns !== undefined) foundInto(this.#columns, this.#idWords, row)
     this.outcomes[row] = FOUND
+  }
+
+  /** As takeFound(), after the passes, which may have given the row an error. */
+  answerFound(row: number): void {
+    this.#columns?.errors.delete(row)
+    this.takeFound(row)
   }
 
   /** A source's last row at or before the row's offset does not hold it. */
