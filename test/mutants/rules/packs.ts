@@ -38,6 +38,13 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     test: ['test/codec/table/pack-corruption.test.ts', 'a pack that is read alone'],
   },
   {
+    rule: 'a lone pack is not read if a newer delete hides its first extent',
+    file: 'src/shared/view/direct-lookups.ts',
+    find: 'memory.packs.baseOffsetOf(pack) <= deletedAts[at]',
+    replacement: 'memory.packs.baseOffsetOf(pack) < deletedAts[at]',
+    test: ['test/store/cold/pack-misses.test.ts', 'a pack does not answer for its first extent'],
+  },
+  {
     rule: 'a pack that another input overlaps is not copied',
     file: 'src/workers/io/compact-tables.ts',
     find: 'return isUntouched',

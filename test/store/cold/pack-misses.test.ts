@@ -127,6 +127,19 @@ test('a pack does not answer for an extent that a newer source has removed', asy
   }
 })
 
+test('a pack does not answer for its first extent, if only that one is removed', async () => {
+  await using log = await missedLog()
+  const { packs } = packOf(log).memory
+  const first = packs.baseOffsetOf(packs.find(0, packs.count, 0, OFFSET))
+  await log.store.setStartOffset(TP, first + 1)
+  const partition = log.store.partition(TP.topicId, TP.partition)
+  // The first lookup only learns where the partition's packs are.
+  for (let i = 0; i < 3; i++) {
+    assert.equal(partition.findByOffsetSync(first).baseOffset, first + 1)
+    assert.equal((await log.store.findByOffset(TP, first)).baseOffset, first + 1)
+  }
+})
+
 test('a pack does not answer a read at an older snapshot', async t => {
   await using log = await missedLog()
   const { sequence } = log.shard.takeSnapshot()
