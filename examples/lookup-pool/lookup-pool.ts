@@ -24,8 +24,8 @@ const pool = new Piscina<Fetch, Found>({
 })
 
 try {
-  const objectIds = await store.preregisterObjects(topicPartition, 3)
-  for (const [i, objectId] of objectIds.entries()) {
+  for (let i = 0; i < 3; i++) {
+    const objectId = await store.objectBuilder({ reserve: 100 }).objectFor(topicPartition)
     const [baseOffset, lastOffset] = [100 * i, 100 * i + 99]
     const bytes = { position: 0, sizeBytes: 4096 }
     const extents = [{ topicPartition, baseOffset, lastOffset, maxTimestamp: Date.now(), ...bytes }]

@@ -7,6 +7,20 @@ import { show } from '../base/show.ts'
 import { checkExtent } from './add-objects-request.ts'
 import { copyOfPartition, type Router } from './router.ts'
 
+export interface ObjectBuilderOptions {
+  /**
+   * Takes ids from a stock of up to this many for each shard, 1 to 10 000, so that objectFor() need
+   * not wait for a write. All builders of a store share its stocks, and an attached store has its
+   * own. A stock is refilled when half of it is gone, so choose at least twice the number of
+   * commits that a shard has in flight.
+   *
+   * An id is never given twice, and has at least half of this node's `preregistrationTtlMs` left.
+   * Give all members the same value, since the leader's decides. Ids stay valid through a failover.
+   * An idle store refills nothing, and garbage collection removes the ids that were never used.
+   */
+  reserve?: number
+}
+
 interface BuiltObject {
   readonly id: ObjectId
   shard: number
@@ -31,7 +45,7 @@ export class ObjectBuilder {
     this.#preregister = preregister
   }
 
-  /** The open object of the partition's shard; the first call preregisters it. */
+  /** The open object of the partition's shard; the first call gets its id. */
   async objectFor(tp: TopicPartition): Promise<ObjectId> {
     const { shard } = this.#router.route(tp, 'topicPartition')
     const open = this.#open.get(shard)

@@ -7,6 +7,13 @@ const COMMIT = 'test/main/shard/commit.test.ts'
 
 export const THREAD_MUTANTS: readonly Mutant[] = [
   {
+    rule: 'an id that has aged during its refill is not given',
+    file: 'src/main/api/id-stock.ts',
+    find: 'if (this.#isFresh(refill)) return',
+    replacement: 'return',
+    test: ['test/main/api/id-stock.test.ts', 'an id has half of its lifetime left'],
+  },
+  {
     rule: 'truncations of two threads share no write',
     file: 'src/workers/waiting-truncations.ts',
     find: 'caller !== this.#caller || ',

@@ -1,0 +1,83 @@
+/**
+ * The preregistered ids of one shard that builders with `reserve` share on one thread.
+ *
+ * Invariants
+ *  1. No id is given twice: a caller claims its position in a refill before it waits.
+ *  2. An id is given only in the first half of its lifetime. Its age counts from before the refill
+ *     was sent, and by both clocks, because the monotonic one may stop while a machine sleeps.
+ *  3. Only take() starts a refill, so an idle store writes nothing.
+ *  4. Each waiting caller has a position in a write, so the store's backpressure bounds them.
+ *
+ * Ids are committed rows of the shard, and so stay valid under a new leader.
+ */
+import type { ObjectId } from '../../api.ts'
+import { MetastoreError } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
+
+interface Refill {
+  readonly ids: Promise<ObjectId[]>
+  readonly count: number
+  claimed: number
+  readonly sentAtMs: number
+  readonly sentAtWallMs: number
+}
+
+export class IdStock {
+  readonly #preregister: (count: number) => Promise<ObjectId[]>
+  readonly #ttlMs: number
+  /** The refills with unclaimed ids, oldest first. Some may be in flight. */
+  #refills: Refill[] = []
+
+  /** @param preregister fails by rejecting, never by throwing */
+  constructor(preregister: (count: number) => Promise<ObjectId[]>, ttlMs: number) {
+    this.#preregister = preregister
+    this.#ttlMs = ttlMs
+  }
+
+  /** Takes one id, and refills the stock to `reserve` ids once half of them are gone. */
+  async take(reserve: number): Promise<ObjectId> {
+    const callAtMs = clock.monotonicMs()
+    for (;;) {
+      const refill = this.#next(reserve)
+      const position = refill.claimed++
+      if (refill.claimed === refill.count) this.#refills.shift()
+      this.#topUp(reserve)
+      try {
+        const ids = await refill.ids
+        if (this.#isFresh(refill)) return ids[position]
+        const limit = `half of preregistrationTtlMs (${this.#ttlMs})`
+        throw new MetastoreError('UNAVAILABLE', `reserving object ids took over ${limit}`)
+      } catch (error) {
+        // An earlier refill may have used up its time in an outage that is over.
+        const isEarlier = refill.sentAtMs < callAtMs
+        if (!(isEarlier && error instanceof MetastoreError && error.retryable)) throw error
+      }
+    }
+  }
+
+  /** The oldest refill that is fresh, or a new one. */
+  #next(reserve: number): Refill {
+    const refills = this.#refills
+    while (refills.length > 0 && !this.#isFresh(refills[0])) refills.shift()
+    if (refills.length === 0) this.#topUp(reserve)
+    return refills[0]
+  }
+
+  #topUp(reserve: number): void {
+    let left = 0
+    for (const { count, claimed } of this.#refills) left += count - claimed
+    if (2 * left > reserve) return
+    const [sentAtMs, sentAtWallMs, count] = [clock.monotonicMs(), clock.wallMs(), reserve - left]
+    const refill = { ids: this.#preregister(count), count, claimed: 0, sentAtMs, sentAtWallMs }
+    this.#refills.push(refill)
+    // Callers that wait for this refill get its error in take().
+    refill.ids.catch(() => {
+      this.#refills = this.#refills.filter(other => other !== refill)
+    })
+  }
+
+  #isFresh({ sentAtMs, sentAtWallMs }: Refill): boolean {
+    const ageMs = Math.max(clock.monotonicMs() - sentAtMs, clock.wallMs() - sentAtWallMs)
+    return 2 * ageMs <= this.#ttlMs
+  }
+}
