@@ -1,4 +1,7 @@
-/** Replaces this thread's resolver until the test ends, so that no query leaves the process. */
+/**
+ * Replaces this thread's resolver, so that no query leaves the process. The real one does not come
+ * back, because an SDK may retry after the end of its test.
+ */
 import dns, { type LookupOptions } from 'node:dns'
 import { isIP } from 'node:net'
 import type { TestContext } from 'node:test'
@@ -7,6 +10,7 @@ import { until } from './until.ts'
 
 type Done = (error: Error | null, ...result: unknown[]) => void
 
+const realLookup = dns.lookup
 let names = 0
 
 /** A lookup stays pending until the test ends it. */
@@ -17,13 +21,15 @@ export class FakeResolver {
   readonly #pending: { options: LookupOptions; done: Done }[] = []
 
   constructor(context: TestContext) {
-    const real = dns.lookup
-    context.mock.method(dns, 'lookup', (host: string, options: LookupOptions, done: Done) => {
+    const lookup = (host: string, options: LookupOptions, done: Done): void => {
       // Servers pass their address through lookup(), which sends no query for it.
-      if (isIP(host)) return real(host, options, done)
-      this.lookups++
-      this.#pending.push({ options, done })
-    })
+      if (isIP(host)) realLookup(host, options, done)
+      else {
+        this.lookups++
+        this.#pending.push({ options, done })
+      }
+    }
+    Object.assign(dns, { lookup })
     context.after(() => this.fail('ENOTFOUND'))
   }
 

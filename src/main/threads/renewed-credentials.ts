@@ -6,6 +6,7 @@
  *     earliest, however many threads and requests ask.
  *  2. While the credentials hold and S3 takes them, no request waits for the provider, and none
  *     fails because the provider does.
+ *  3. Credentials that arrive after the timeout are kept, unless a later call has brought some.
  */
 import {
   areSameKeys,
@@ -30,6 +31,9 @@ export class RenewedCredentials {
   /** The last call of the provider. */
   #renewal: Promise<S3Credentials> | undefined
   #pausedUntil = 0
+  /** The calls of the provider so far, and the number of the call whose credentials are held. */
+  #calls = 0
+  #heldCall = 0
 
   constructor(provider: S3CredentialsProvider, options: S3Options = {}) {
     this.#provider = provider
@@ -71,16 +75,26 @@ export class RenewedCredentials {
         ...(callerClientConfig && { callerClientConfig }),
       })
     }
-    const provided = await inTime(provide()).catch(error => {
+    const call = ++this.#calls
+    const providing = provide()
+    const provided = await inTime(providing).catch(error => {
+      // Invariant 3. No request waits for a late failure.
+      providing.then(late => this.#hold(late, call)).catch(() => {})
       const reason = (error as Error | undefined)?.message ?? String(error)
       throw named('NoCredentials', `the provider in s3.credentials has failed: ${reason}`)
     })
+    return this.#hold(provided, call)
+  }
+
+  #hold(provided: S3Credentials, call: number): S3Credentials {
     let credentials: S3Credentials
     try {
       credentials = checkProvided(provided)
     } catch (error) {
       throw named('BadCredentials', (error as Error).message)
     }
+    if (call < this.#heldCall) return credentials
+    this.#heldCall = call
     const expiresAt = credentials.expiration?.getTime() ?? Infinity
     const renewAt = expiresAt - Math.min(AHEAD_MS, (expiresAt - clock.wallMs()) / 2)
     this.#held = { credentials, renewAt, expiresAt }

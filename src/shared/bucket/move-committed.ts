@@ -32,17 +32,23 @@ export async function moveCommitted(
   const manifest = decodeManifest(bytes, 'the committed manifest')
   const [key, nameOfManifest] = [committedKey(manifest.shard), manifestKey(manifest)]
   // After a lost answer, the retry finds that the pointer already names the manifest.
-  return await withRetry(options, async signal => {
+  return await withRetry(options, async (signal, onProgress) => {
     const [info, stored] = await Promise.all([
       store.head(key, { signal }),
       store.head(nameOfManifest, { signal }),
     ])
+    onProgress()
     const present = info === null ? null : await store.get(key, { signal })
+    onProgress()
     const named = present === null ? undefined : nameIn(present, key)
     if (named !== undefined && isNewerManifest(named, manifest)) return 'superseded'
     const isNamed = named !== undefined && manifestKey(named) === nameOfManifest
     if (!isNamed) await expectParent(store, manifest, named, signal)
-    if (stored === null) await store.put(nameOfManifest, bytes, { ifNoneMatch: true, signal })
+    onProgress()
+    if (stored === null) {
+      await store.put(nameOfManifest, bytes, { ifNoneMatch: true, signal, onProgress })
+      onProgress()
+    }
     if (isNamed) return 'moved'
     const condition = info === null ? { ifNoneMatch: true } : { ifMatch: info.version }
     const pointer = encodeCommitted(manifest)

@@ -15,6 +15,7 @@ export async function overwriteObject(
 ): Promise<null> {
   return await withRetry(options, async (signal, onProgress) => {
     const present = await store.head(key, { signal })
+    onProgress()
     const condition = present === null ? { ifNoneMatch: true } : { ifMatch: present.version }
     const answer = await store.put(key, bytes, { ...condition, signal, onProgress })
     if (answer === 'created') return null

@@ -9,11 +9,14 @@
  *     attempt that withRetry() abandons, one may still read its body, or take effect later.
  *  3. Only the first request of a get has the caller's memory.
  *  4. A call fails when all its requests have failed.
+ *  5. A repeat does not take a connection that has been silent as long as the slow request.
+ *  6. While its bytes move, a bulk transfer is repeated only once: copies would share its link.
  *
  * Puts of leases, claims and checkpoints are not repeated, since a late one could undo a newer
  * change.
  */
 import { clock, type Timer } from '../clock.ts'
+import { closeIdleSince } from './idle-connections.ts'
 import type { LentGetOptions } from './lent-get.ts'
 import type {
   CallOptions,
@@ -30,6 +33,8 @@ import { type Pace, type RequestPaces, SLOW_MS_MIN } from './request-paces.ts'
 const REPEATS_MAX = 3
 /** A request whose bytes move is slow only after so many times the limit. */
 const MOVING_FACTOR = 4
+/** A RequestWatch needs up to 3 s to see that bytes leave the kernel's buffer. */
+const BULK_SILENCE_MS = 4000
 /** A larger put is made of parts, which the store repeats by itself. */
 const PUT_BYTES_MAX = 16 * 1024 * 1024
 
@@ -176,8 +181,13 @@ class Race<T> {
   #look(): void {
     if (this.#underWay.size === 0 || this.#sent > REPEATS_MAX) return
     const limitMs = this.#pace.slowMs * 2 ** (this.#sent - 1)
-    const latestAt = this.#pace.isKnown ? this.#sentAt + MOVING_FACTOR * limitMs : Infinity
-    const leftMs = Math.min(this.#movedAt + limitMs, latestAt) - clock.monotonicMs()
+    const hasBulkCopy = this.#pace.isBulk && this.#sent > 1
+    const silentAt = this.#movedAt + Math.max(limitMs, hasBulkCopy ? BULK_SILENCE_MS : 0)
+    const latestAt =
+      this.#pace.isKnown && !hasBulkCopy ? this.#sentAt + MOVING_FACTOR * limitMs : Infinity
+    const now = clock.monotonicMs()
+    if (now >= silentAt) closeIdleSince(this.#movedAt)
+    const leftMs = Math.min(silentAt, latestAt) - now
     this.#lookAfter(leftMs > 0 ? Math.min(Math.ceil(leftMs), SLOW_MS_MIN) : SLOW_MS_MIN)
     if (leftMs <= 0 && this.#pace.takeRepeat()) void this.#request()
   }

@@ -87,6 +87,11 @@ export class Pace {
     return this.#beganWarm && this.#ms(USUAL) > 0
   }
 
+  /** Whether the request's bytes, and not the round trip, decide its time. */
+  get isBulk(): boolean {
+    return this.#sizeBytes > SMALL_BYTES
+  }
+
   /** As TCP's timeout (RFC 6298), but twice the usual time at least. */
   get slowMs(): number {
     if (!this.isKnown) return UNKNOWN_SLOW_MS + this.#sizeBytes / UNKNOWN_BYTES_A_MS

@@ -1,11 +1,12 @@
 /**
  * Retries with exponential backoff and full jitter, within one deadline. An attempt that reports
- * progress is not ended while it does.
+ * progress is not ended while it does. An attempt of several requests reports each response.
  */
 
 import { type ErrorCode, MetastoreError } from '../../codec/errors.ts'
 import { backoffMs } from '../backoff.ts'
 import { clock, sleep, type Timer } from '../clock.ts'
+import { pendingLookupNote } from '../system/name-lookup.ts'
 
 export interface RetryOptions {
   /** For all attempts and pauses together, in milliseconds. */
@@ -68,6 +69,8 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
   const { deadlineMs, attemptTimeoutMs = Infinity, attemptsMax = Infinity } = options
   const { baseDelayMs = 50, maxDelayMs = 5_000, random = Math.random, signal } = options
   let endsAt = clock.monotonicMs() + deadlineMs
+  /** The deadline usually ends the last attempt before it can report the cause. */
+  let reported: unknown
   for (let count = 1; ; count++) {
     signal?.throwIfAborted()
     const attempt = new Attempt()
@@ -79,7 +82,8 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
       if (count <= UNCOUNTED_ATTEMPTS) endsAt += attempt.movedAt - attempt.startedAt
       const pauseMs = random() * backoffMs(count, baseDelayMs, maxDelayMs)
       const isLate = clock.monotonicMs() + pauseMs >= endsAt
-      if (count >= attemptsMax || isLate) throw givenUp(count, deadlineMs, error)
+      if (!attempt.isStopped) reported = error
+      if (count >= attemptsMax || isLate) throw givenUp(count, deadlineMs, error, reported)
       await sleep(Math.min(pauseMs, TIMER_MS_MAX), { signal })
     }
   }
@@ -102,6 +106,10 @@ class Attempt {
   readonly #stopping = new AbortController()
   #reject: ((reason: unknown) => void) | undefined
   #timer: Timer | undefined
+
+  get isStopped(): boolean {
+    return this.#stopping.signal.aborted
+  }
 
   /** Rejects at the signal, or after `timeoutMs` without progress, even if the call goes on. */
   async run<T>(call: Call<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
@@ -140,14 +148,23 @@ class Attempt {
 }
 
 function stalled(timeoutMs: number): MetastoreError {
-  return new MetastoreError('UNAVAILABLE', `no response within ${Math.ceil(timeoutMs)} ms`)
+  const text = `no response within ${Math.ceil(timeoutMs)} ms${pendingLookupNote()}`
+  return new MetastoreError('UNAVAILABLE', text)
 }
 
-function givenUp(attempts: number, deadlineMs: number, cause: unknown): MetastoreError {
+/** @param reported the last error that the call itself has given */
+function givenUp(
+  attempts: number,
+  deadlineMs: number,
+  cause: unknown,
+  reported: unknown,
+): MetastoreError {
   const reason = cause instanceof Error ? cause.message : String(cause)
+  const earlier =
+    reported instanceof Error && reported !== cause ? `; before that: ${reported.message}` : ''
   return new MetastoreError(
     'UNAVAILABLE',
-    `given up after ${attempts} attempts (deadline ${deadlineMs} ms): ${reason}`,
+    `given up after ${attempts} attempts (deadline ${deadlineMs} ms): ${reason}${earlier}`,
     { details: { attempts }, cause },
   )
 }

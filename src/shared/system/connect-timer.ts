@@ -1,4 +1,4 @@
-/** The time limit of an attempt to connect. The name lookup does not count, and has its own limit. */
+/** The time limit of an attempt to connect. The name lookup has a separate limit. */
 import net, { type LookupFunction } from 'node:net'
 import { clock } from '../clock.ts'
 import { LookupError, lookUp } from './name-lookup.ts'
@@ -67,7 +67,7 @@ export class ConnectTimer {
     if (this.#cancel === undefined) return
     this.#cancel()
     this.#cancel = this.#after(delayMs, () => {
-      this.#cancel = undefined
+      this.stop()
       if (host === undefined) this.#onTimeout()
       else this.#onTimeout(new LookupError(host, `has taken over ${delayMs} ms`, 'EAI_AGAIN'))
     })

@@ -1,15 +1,23 @@
 /** Connections of HTTP and HTTPS through a proxy that takes CONNECT. */
-import { type Agent, request as httpRequest, type RequestOptions } from 'node:http'
+import {
+  type Agent,
+  type ClientRequest,
+  request as httpRequest,
+  type RequestOptions,
+} from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
-import { isIPv6, type Socket } from 'node:net'
+import { isIPv6, type LookupFunction, type Socket } from 'node:net'
 import { connect, type SecureContext } from 'node:tls'
-import { clock } from '../clock.ts'
+import { ConnectLimit } from './connect-limit.ts'
+import { ConnectTimer } from './connect-timer.ts'
 
 export interface TunnelOptions {
   /** The authorities that sign the proxy's certificate. Default: those of Node. */
   readonly secureContext?: SecureContext
   /** Ends the tunnels that are still being opened. */
   readonly signal?: AbortSignal
+  /** Resolves the proxy's name. Default: lookUp() of name-lookup.ts. */
+  readonly lookup?: LookupFunction
 }
 
 /**
@@ -22,8 +30,9 @@ export function connectThrough(
   connectMs: number,
   options: TunnelOptions,
 ): void {
+  const limit = new ConnectLimit(connectMs)
   const open = async (target: RequestOptions): Promise<Socket> => {
-    const socket = await openTunnel(new URL(proxy), target, options, connectMs)
+    const socket = await openTunnel(new URL(proxy), target, options, limit)
     return agent instanceof HttpsAgent ? connect({ ...(target as object), socket }) : socket
   }
   type Done = (error: Error | null, socket?: Socket) => void
@@ -39,8 +48,8 @@ export function connectThrough(
 function openTunnel(
   proxy: URL,
   { host, port }: RequestOptions,
-  given: TunnelOptions,
-  connectMs: number,
+  { lookup, ...given }: TunnelOptions,
+  limit: ConnectLimit,
 ): Promise<Socket> {
   const path = `${isIPv6(host ?? '') ? `[${host}]` : host}:${port}`
   const login = decodeURIComponent(`${proxy.username}:${proxy.password}`)
@@ -53,10 +62,15 @@ function openTunnel(
   // Node would check the proxy's certificate against the header Host.
   const servername = /^[\d.]+$|^\[/.test(proxy.hostname) ? '' : proxy.hostname
   const options = { method: 'CONNECT', path, headers, agent: false, servername, ...given }
-  const asking = (proxy.protocol === 'https:' ? httpsRequest : httpRequest)(proxy.origin, options)
-  const giveUp = (): void => void asking.destroy(new Error(`no response within ${connectMs} ms`))
-  const timer = clock.setTimeout(giveUp, connectMs)
+  const request = proxy.protocol === 'https:' ? httpsRequest : httpRequest
+  const connectMs = limit.ms
+  let asking: ClientRequest
+  const timer = new ConnectTimer(connectMs, slowLookup => {
+    limit.raise()
+    asking.destroy(slowLookup ?? new Error(`no response within ${connectMs} ms`))
+  })
   return new Promise<Socket>((resolve, reject) => {
+    asking = request(proxy.origin, { ...options, ...timer.dialOptions(lookup) })
     asking.on('error', ({ message, code }: NodeJS.ErrnoException) => {
       const failure = new Error(`the proxy ${proxy.host} cannot be reached: ${message || code}`)
       reject(Object.assign(failure, { code }))
@@ -72,5 +86,5 @@ function openTunnel(
       reject(failure)
     })
     asking.end()
-  }).finally(() => clock.clear(timer))
+  }).finally(() => timer.stop())
 }

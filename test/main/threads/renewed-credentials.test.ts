@@ -67,6 +67,20 @@ test('a provider that hangs is given up, and asked again', async t => {
   assert.equal(await after(1000), 'key2')
 })
 
+test('keys that arrive after the timeout are used, unless newer ones are there', async t => {
+  const { provider, after } = scene(t)
+  const late: (() => void)[] = []
+  provider.answer = id => new Promise(resolve => late.push(() => resolve(keys(id))))
+  for (let i = 0; i < 2; i++) {
+    const waiting = after(1000)
+    t.mock.timers.tick(10_000)
+    await assert.rejects(waiting, /has not responded/)
+  }
+  for (const arrive of late.reverse()) arrive()
+  await turn()
+  assert.equal(await after(0), 'key2')
+})
+
 test('keys without an expiration are renewed only when S3 refuses them', async t => {
   const { after } = scene(t)
   assert.deepEqual([await after(0), await after(1000 * MINUTE)], ['key1', 'key1'])

@@ -153,6 +153,14 @@ test('a request whose bytes move has more time, and all it needs at first', asyn
   assert.deepEqual(await play(get, { ms: 8000, moves: true }), [0, 400])
 })
 
+test('a bulk transfer on a slow link gets one copy, and another only if both are silent', async context => {
+  const { play, usually, put } = newScene(context)
+  const putLarge = () => put(new Uint8Array(MIB))
+  await usually(putLarge, 30, 20)
+  assert.deepEqual(await play(putLarge, { ms: 9000 }, { ms: 9000 }), [0, 100, 4100])
+  assert.deepEqual(await play(putLarge, ...Array(4).fill({ ms: 9000, moves: true })), [0, 400])
+})
+
 test('a call fails only when all its requests have, or at its signal', async context => {
   const { bucket, sent, play, usually, finish, get } = newScene(context)
   await usually(get)

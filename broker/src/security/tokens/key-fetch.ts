@@ -1,13 +1,18 @@
 /** One request for an issuer's keys, bounded in time and size, on a connection of its own. */
 import { once } from 'node:events'
-import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from 'node:http'
+import {
+  type ClientRequest,
+  Agent as HttpAgent,
+  get as httpGet,
+  type IncomingMessage,
+} from 'node:http'
 import { Agent as HttpsAgent, get as httpsGet } from 'node:https'
 import { createSecureContext } from 'node:tls'
-import { clock, connectThrough } from 'waymark/internal'
+import { ConnectTimer, connectThrough } from 'waymark/internal'
 import { type KeySet, keySetOf, readBearerToken } from './key-files.ts'
 import type { CheckedOAuth } from './options.ts'
 
-/** A login may wait for two fetches, and has 10 s. */
+/** A login may wait for two fetches, and has 10 s. The name lookup does not count. */
 const FETCH_MS = 4000
 const BYTES_MAX = 1024 * 1024
 const HEADERS = { accept: 'application/jwk-set+json, application/json', 'user-agent': 'waymark' }
@@ -28,27 +33,28 @@ export async function fetchKeySet(
   const isSecure = url.startsWith('https:')
   const agent = isSecure ? new HttpsAgent(trust) : new HttpAgent()
   const ended = new AbortController()
-  if (proxy !== undefined)
-    connectThrough(agent, proxy, FETCH_MS, { ...trust, signal: ended.signal })
-  const request = (isSecure ? httpsGet : httpGet)(url, { agent, headers })
   let giveUp: (error: unknown) => void = () => {}
   const failed = new Promise<never>((_, reject) => {
     giveUp = reject
   })
   const abort = (): void => giveUp(signal.reason)
-  request.on('error', giveUp)
   signal.addEventListener('abort', abort)
-  const timer = clock.setTimeout(
-    () => giveUp(new Error(`the issuer has not responded within ${FETCH_MS} ms`)),
-    FETCH_MS,
+  const timer = new ConnectTimer(FETCH_MS, slowLookup =>
+    giveUp(slowLookup ?? new Error(`the issuer has not responded within ${FETCH_MS} ms`)),
   )
+  const dial = timer.dialOptions()
+  if (proxy !== undefined) {
+    connectThrough(agent, proxy, FETCH_MS, { ...trust, lookup: dial.lookup, signal: ended.signal })
+  }
+  let request: ClientRequest | undefined
   try {
+    request = (isSecure ? httpsGet : httpGet)(url, { agent, headers, ...dial }).on('error', giveUp)
     const reading = once(request, 'response').then(([response]) => bodyOf(response))
     return keySetOf(await Promise.race([reading, failed]), "the issuer's response")
   } finally {
-    clock.clear(timer)
+    timer.stop()
     signal.removeEventListener('abort', abort)
-    request.destroy()
+    request?.destroy()
     ended.abort()
   }
 }

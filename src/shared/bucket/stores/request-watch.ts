@@ -6,7 +6,9 @@ import { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import { clock, type Timer } from '../../clock.ts'
+import { pendingLookupNote } from '../../system/name-lookup.ts'
 import { unsentBytes } from '../../system/unsent-bytes.ts'
+import { closeIdleSince } from '../idle-connections.ts'
 
 /** The call that a request belongs to. */
 interface Watched {
@@ -37,6 +39,7 @@ export class RequestWatch {
   /** Looks are counted, not time: a thread that was busy has not seen the progress yet. */
   #idleLooks = 0
   #idleLooksMax = LOOKS
+  #movedAt = clock.monotonicMs()
   /** Gives a number that changes with progress. */
   #measure: () => number | undefined | Promise<number | undefined> = () => undefined
   #measured: number | undefined
@@ -79,6 +82,12 @@ export class RequestWatch {
     answer.once('close', () => this.end())
   }
 
+  /** The request got no response. Its retry must not take an equally old connection. */
+  fail(): void {
+    if (!this.#call.signal?.aborted) closeIdleSince(this.#movedAt)
+    this.end()
+  }
+
   end(): void {
     this.#hasEnded = true
     clock.clear(this.#timer)
@@ -89,6 +98,7 @@ export class RequestWatch {
 
   readonly progress = (): void => {
     this.#idleLooks = 0
+    this.#movedAt = clock.monotonicMs()
     if (!this.#hasEnded) this.#call.onProgress?.()
   }
 
@@ -99,9 +109,12 @@ export class RequestWatch {
     if (this.#hasEnded) return
     if (this.#measured !== undefined && measured !== this.#measured) this.progress()
     this.#measured = measured
+    // This comes before the stall, because the caller may have a shorter limit, and retry sooner.
+    if (this.#idleLooks >= LOOKS / 2) closeIdleSince(this.#movedAt)
     if (this.#idleLooks < this.#idleLooksMax) return
     const idleMs = Math.round((this.#idleLooks * this.#stallMs) / LOOKS)
-    this.stall = Object.assign(new Error(`no progress for ${idleMs} ms`), { name: 'TimeoutError' })
+    const text = `no progress for ${idleMs} ms${pendingLookupNote()}`
+    this.stall = Object.assign(new Error(text), { name: 'TimeoutError' })
     this.end()
     this.#answer?.destroy(this.stall)
     this.#stop()

@@ -1,6 +1,7 @@
 /** The requests to Azure Blob Storage, through `@azure/storage-blob`. Objects are block blobs. */
 import { createHash } from 'node:crypto'
 import type { Readable } from 'node:stream'
+import type { TokenCredentialOptions } from '@azure/identity'
 import type { BlockBlobUploadOptions, ContainerClient } from '@azure/storage-blob'
 import { invalidRequest } from '../../../../codec/errors.ts'
 import type { AzureOptions } from '../../cloud-options.ts'
@@ -17,7 +18,7 @@ import {
   ServiceError,
   UnsureAnswer,
 } from './cloud-client.ts'
-import { proxyAgentFor } from './proxy-agent.ts'
+import { cloudAgentFor } from './proxy-agent.ts'
 
 interface RestError extends Error {
   statusCode?: number
@@ -35,11 +36,28 @@ const NAMED_DATE = /(start|expiry|current)( time)? \[\w{3}, \d\d \w{3} \d{4} [\d
 /** Conflicts that last, although their status is 409. */
 const LASTING = /^(BlobImmutable|BlobArchived|ContainerDisabled|SnapshotsPresent|Lease)/
 
+/** Requests for tokens need name lookups too. Those with TLS settings keep their agent. */
+const WITH_SHARED_AGENTS: TokenCredentialOptions = {
+  additionalPolicies: [
+    {
+      position: 'perCall',
+      policy: {
+        name: 'waymarkAgents',
+        async sendRequest(request, next) {
+          const agent = request.tlsSettings ? undefined : await cloudAgentFor(request.url)
+          if (agent !== undefined) request.agent ??= agent
+          return await next(request)
+        },
+      },
+    },
+  ],
+}
+
 export async function connectAzure(container: string, options: AzureOptions): Promise<CloudClient> {
   const make = await containerMaker(container, options)
   const direct = make(PIPELINE)
   // Only the SDK knows the URL of a connection string. It passes the agent on to its pipeline.
-  const agent = await proxyAgentFor(direct.url)
+  const agent = await cloudAgentFor(direct.url)
   return new AzureClient(agent === undefined ? direct : make(Object.assign({ agent }, PIPELINE)))
 }
 
@@ -81,7 +99,7 @@ async function containerMaker(
     'a bucket of azblob:// without a key or a signature',
     () => import('@azure/identity'),
   )
-  const credential = new DefaultAzureCredential()
+  const credential = new DefaultAzureCredential(WITH_SHARED_AGENTS)
   return pipeline => new ContainerClient(url, credential, pipeline)
 }
 

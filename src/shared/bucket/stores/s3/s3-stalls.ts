@@ -22,7 +22,7 @@ export function endingStalls(handler: Handler, stallMs: number): Handler {
       watch.receive(answer.response.body)
       return answer
     } catch (error) {
-      watch.end()
+      watch.fail()
       throw watch.stall ?? error
     }
   }
