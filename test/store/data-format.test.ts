@@ -7,19 +7,18 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { after, mock, test } from 'node:test'
+import { after, test } from 'node:test'
 import { tableVersionOf } from '../../src/codec/table/table-format.ts'
 import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import { Metastore, ReadReplica } from '../../src/index.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
-import { Loop } from '../../src/main/base/loop.ts'
-import { DataFormat } from '../../src/main/node/data-format.ts'
 import { dump, load } from '../main/cli/offline/dumping.ts'
 import { tableVersionsOf } from '../support/table-versions.ts'
 import { directoryInMemory } from '../support/temporary-directory.ts'
 import { TestBucket } from '../support/test-bucket.ts'
 import { until } from '../support/until.ts'
 import { TestCluster } from './cluster/test-cluster.ts'
+import { lookOften } from './format-looks.ts'
 
 const OLD = DATA_FORMAT_MAX - 1
 const HOLD = { dataFormatMax: OLD }
@@ -28,14 +27,7 @@ const TP = { topicId: randomUUID(), partition: 0 }
 const directory = await directoryInMemory()
 after(() => rm(directory, { recursive: true }))
 
-// A node looks for holders every 5 seconds. Here its loop is woken far more often.
-const { start } = DataFormat.prototype
-mock.method(DataFormat.prototype, 'start', function (this: DataFormat) {
-  const starts = mock.method(Loop.prototype, 'start').mock
-  start.call(this)
-  for (const call of starts.calls) setInterval(() => (call.this as Loop).wake(), 30).unref()
-  starts.restore()
-})
+lookOften()
 
 function placeIn(objectStore = new TestBucket()) {
   return { dataDir: join(directory, randomUUID()), objectStore, workers: 1 }

@@ -46,6 +46,14 @@ export function claimKey(clusterId: string, nodeId: number): string {
   return `${CLUSTER_PREFIX}${clusterId}/node/${nodeId}.json`
 }
 
+/** The node ids of a cluster's claims among these keys. */
+export function claimedNodes(keys: readonly string[], clusterId: string): number[] {
+  return keys.flatMap(key => {
+    const [, id, nodeId] = /^cluster\/([^/]+)\/node\/(\d+)\.json$/.exec(key) ?? []
+    return id === clusterId ? [Number(nodeId)] : []
+  })
+}
+
 /** The cluster id in the key of a claim or checkpoint; undefined for other keys. */
 export function memberOfCluster(key: string): string | undefined {
   const id = /^cluster\/([^/]+)\/(node|checkpoint)\/[^/]+\.json$/.exec(key)?.[1]

@@ -2,33 +2,39 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ListedCluster } from '../../api.ts'
-import { CLUSTER_PREFIX, clusterKey, isRetiredKey } from '../../codec/bucket/bucket-layout.ts'
-import { CLUSTER_OBJECT, RETIRED_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import { CLUSTER_PREFIX, isRetiredKey } from '../../codec/bucket/bucket-layout.ts'
+import { RETIRED_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import { type ClusterFile, decodeCluster } from '../../codec/bucket/cluster-file.ts'
 import { lineageOf, sharedHistory } from '../../codec/bucket/origin-file.ts'
 import type { RetiredFile } from '../../codec/bucket/retired-file.ts'
-import { conflict, invalidRequest } from '../../codec/errors.ts'
+import { conflict, invalidRequest, isCorruption, isNewerFormat } from '../../codec/errors.ts'
 import { isFormat1Error } from '../../codec/files/format-1.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { checkUuid } from '../base/checks.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
-import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
+import { clusterIdsIn, readCluster, readIdentity } from '../bootstrap/read-cluster.ts'
 import { cancelRetirement, type Obstacle, obstacleTo, retire } from '../bootstrap/retirement.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner, withIoPool } from '../threads/io-pool.ts'
 
-/** The clusters in the bucket for whose sake `own` deletes no object (docs/inside/storage.md). */
+/**
+ * The clusters in the bucket for whose sake `own` deletes no object (docs/inside/storage.md). One
+ * whose origin is damaged or too new to read may be a relative, so it counts.
+ */
 export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<string[]> {
   const others = (await clusterIdsIn(io)).filter(id => id !== own.clusterId)
   if (others.length === 0) return []
   const origin = await readOrigin(bucketOf(io), own.shards[0])
   const isRelative = async (id: string): Promise<boolean> => {
     try {
-      const { shards } = await readCluster(io, id, 'cluster')
+      const shards = (await readIdentity(io, id))?.shards
+      if (shards === undefined) return false
+      if (shards.length === 0) return true
       return sharedHistory(origin, await readOrigin(bucketOf(io), shards[0])) !== undefined
     } catch (error) {
-      if (!isFormat1Error(error)) throw error
-      return id === origin.source?.clusterId
+      if (isFormat1Error(error)) return id === origin.source?.clusterId
+      if (isNewerFormat(error) || isCorruption(error)) return true
+      throw error
     }
   }
   const relatives: string[] = []
@@ -41,15 +47,19 @@ export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> 
   return withIoPool(options.objectStore, async io => {
     const clusters: ListedCluster[] = []
     for (const clusterId of await clusterIdsIn(io)) {
-      const file = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId)).catch(
-        (error: unknown) => {
-          // A cluster of 0.1.0 must not hide the others.
-          if (!isFormat1Error(error)) throw error
-          return null
-        },
-      )
+      const file = await readIdentity(io, clusterId).catch((error: unknown) => {
+        // A cluster of 0.1.0 must not hide the others.
+        if (!isFormat1Error(error)) throw error
+        return null
+      })
       if (file === null) continue
-      clusters.push({ clusterId, shardCount: file.shards.length, createdAt: file.createdAt })
+      const { shards, createdAt, isNewer } = file
+      clusters.push({
+        clusterId,
+        shardCount: shards.length,
+        createdAt,
+        ...(isNewer && { isNewer }),
+      })
     }
     return clusters.sort((a, b) => a.createdAt - b.createdAt)
   })
@@ -76,6 +86,8 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
     const cluster = await readCluster(io, id, 'cluster').catch((error: unknown) => {
       if (!isFormat1Error(error)) throw error
     })
+    // This throws for a cluster that only counts as a relative because its origin is unreadable.
+    if (cluster) await readOrigin(bucketOf(io), cluster.shards[0])
     await retire(io, id, cluster?.shards, lineageOf(await readOrigin(bucketOf(io), own.shards[0])))
     return relatives.filter(other => other !== id)
   })
@@ -105,15 +117,20 @@ async function noteToCancel(
 ): Promise<RetiredFile> {
   const notes: RetiredFile[] = []
   let reason: Obstacle = 'not retired'
+  let newer: unknown
   for (const key of (await io.run({ type: 'keys', prefix: CLUSTER_PREFIX })).filter(isRetiredKey)) {
-    const note = await readObject(bucketOf(io), RETIRED_OBJECT, key)
+    const note = await readObject(bucketOf(io), RETIRED_OBJECT, key).catch((error: unknown) => {
+      if (!isNewerFormat(error)) throw error
+      newer = error
+      return null
+    })
     if (!note?.clusterIds.includes(clusterId)) continue
     if (own?.clusterId === clusterId && !note.shards.includes(own.shards[0])) continue
     const obstacle = await obstacleTo(io, { clusterId, shards: note.shards }, note)
     if (obstacle === undefined) notes.push(note)
     else reason = obstacle
   }
-  if (notes.length === 0) throw cannotCancel(clusterId, reason)
+  if (notes.length === 0) throw newer ?? cannotCancel(clusterId, reason)
   if (notes.length === 1) return notes[0]
   throw invalidRequest(
     `${notes.length} retired clusters had the id ${clusterId}; use the config of a node of the ` +

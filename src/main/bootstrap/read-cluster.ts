@@ -1,7 +1,11 @@
 /** Reaches the bucket, and reads which clusters it has. */
 import { CLUSTER_PREFIX, clusterIdOf, clusterKey } from '../../codec/bucket/bucket-layout.ts'
-import { CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
-import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
+import { CLUSTER_OBJECT, type ObjectKind } from '../../codec/bucket/bucket-objects.ts'
+import {
+  type ClusterFile,
+  type ClusterIdentity,
+  decodeIdentity,
+} from '../../codec/bucket/cluster-file.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { isRetryable, withRetry } from '../../shared/bucket/retry.ts'
@@ -74,4 +78,14 @@ export async function readCluster(
     `${option} ${clusterId} is not in the bucket; it has ${clusterIds.join(', ') || 'no cluster'}`,
     { clusterIds },
   )
+}
+
+/** Also reads a cluster of a newer format. @returns null if it was retired since it was listed */
+export function readIdentity(io: IoRunner, clusterId: string): Promise<ClusterIdentity | null> {
+  const kind: ObjectKind<ClusterIdentity> = {
+    bytesMax: CLUSTER_OBJECT.bytesMax,
+    decode: (bytes, file) => decodeIdentity(bytes, file, clusterId),
+    keyOf: found => clusterKey(found.clusterId),
+  }
+  return readObject(bucketOf(io), kind, clusterKey(clusterId))
 }

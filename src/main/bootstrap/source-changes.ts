@@ -11,6 +11,7 @@ import {
   tableOfKey,
 } from '../../codec/bucket/bucket-layout.ts'
 import { CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import {
   type CorruptionPlace,
   invalidRequest,
@@ -24,12 +25,13 @@ import { type RestoreSource, readCheckpoint } from './restore-source.ts'
 
 /**
  * Collection may have deleted what a retired cluster needed before it could see the new one.
+ * @returns the source's current cluster.json
  * @throws INVALID_REQUEST
  */
-export async function expectNotRetired({ io, cluster }: RestoreSource): Promise<void> {
+export async function expectNotRetired({ io, cluster }: RestoreSource): Promise<ClusterFile> {
   const { clusterId, shards } = cluster
   const found = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId))
-  if (found?.shards[0] === shards[0]) return
+  if (found?.shards[0] === shards[0]) return found
   throw invalidRequest(`from.clusterId ${clusterId} was retired during the restore`)
 }
 

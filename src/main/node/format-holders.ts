@@ -50,17 +50,31 @@ function holderOf(name: string, writer: Writer | null): DataFormatHolder | undef
   return { name, version: writer && (writer.waymarkVersion ?? UNNAMED.version), dataFormatMax }
 }
 
-/** The note of `waymark status`. A member that has never started is among its problems already. */
+/** The notes of `waymark status`. A member that has never started is among its problems already. */
 export function holderNotes({ dataFormat, dataFormatHolders = [] }: MetastoreStatus): string[] {
   const names = dataFormatHolders
-    .filter(({ version }) => version !== null)
-    .map(({ name, version, dataFormatMax }) => {
-      const reason = version === VERSION ? `dataFormatMax ${dataFormatMax}` : `release ${version}`
-      return `${name} (${reason})`
-    })
+    .filter(({ version, clusterId }) => version !== null || clusterId !== undefined)
+    .map(holder => `${holder.name} (${reasonOf(holder)})`)
   if (names.length === 0) return []
   return [
     `Data format ${dataFormat} is held by ${names.join(', ')}. It rises to ${DATA_FORMAT_MAX} ` +
       `when all run ${VERSION} without dataFormatMax, and cannot go back.`,
+    ...remediesFor(dataFormatHolders),
   ]
+}
+
+function reasonOf({ version, dataFormatMax }: DataFormatHolder): string {
+  if (version === null) return 'never started, or unreadable'
+  return version === VERSION ? `dataFormatMax ${dataFormatMax}` : `release ${version}`
+}
+
+/** Advice for each holder that is another cluster. */
+export function remediesFor(holders: readonly DataFormatHolder[]): string[] {
+  return holders
+    .flatMap(({ clusterId }) => clusterId ?? [])
+    .map(
+      id =>
+        `Cluster ${id} shares the bucket. If it has stopped permanently, run "waymark retire ` +
+        `${id}", or waymark-broker's retire, with the config of a related cluster that stays.`,
+    )
 }

@@ -18,7 +18,11 @@ import {
   tailPrefix,
 } from '../../../codec/bucket/bucket-layout.ts'
 import { ORIGIN_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
-import { type ClusterFile, decodeCluster } from '../../../codec/bucket/cluster-file.ts'
+import {
+  type ClusterFile,
+  type ClusterIdentity,
+  decodeCluster,
+} from '../../../codec/bucket/cluster-file.ts'
 import { decodeManifest, type Manifest } from '../../../codec/bucket/manifest.ts'
 import { decodeTail, type TailName } from '../../../codec/bucket/tail.ts'
 import { ByteReader } from '../../../codec/bytes.ts'
@@ -35,7 +39,7 @@ import { coveringTails } from '../../../shared/bucket/tail-cover.ts'
 import { whenMissing } from '../../../shared/files/when-missing.ts'
 import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
-import { clusterIdsIn, readCluster } from '../../bootstrap/read-cluster.ts'
+import { clusterIdsIn, readIdentity } from '../../bootstrap/read-cluster.ts'
 import { namesBelow } from '../../bootstrap/restore-source.ts'
 import {
   batchRows,
@@ -73,6 +77,8 @@ export interface ClusterSummary {
   damage: string | null
   /** Only of a cluster of version 0.1.0 that is not migrated: 1. */
   dataFormat?: number
+  /** Present if only a newer release can read its data. */
+  isNewer?: true
 }
 
 // ---------------------------------------------------------------- the bucket
@@ -80,24 +86,26 @@ export interface ClusterSummary {
 /** Oldest first. Damage in a shard is reported. @throws CORRUPTION for a cluster.json */
 export async function listClusters(io: IoRunner): Promise<ClusterSummary[]> {
   const ids = await clusterIdsIn(io)
-  const clusters = await mapConcurrent(ids, SHARDS_AT_ONCE, id => readCluster(io, id, 'cluster'))
+  const found = await mapConcurrent(ids, SHARDS_AT_ONCE, id => readIdentity(io, id))
+  const clusters = found.filter(cluster => cluster !== null)
   clusters.sort((a, b) => a.createdAt - b.createdAt)
   return await mapConcurrent(clusters, 1, cluster => summaryOf(io, cluster, clusters))
 }
 
 async function summaryOf(
   io: IoRunner,
-  { clusterId, createdAt, shards }: ClusterFile,
-  all: readonly ClusterFile[],
+  { clusterId, createdAt, shards, isNewer }: ClusterIdentity,
+  all: readonly ClusterIdentity[],
 ): Promise<ClusterSummary> {
   const checkpoints = await namesBelow(io, checkpointPrefix(clusterId), checkpointNameOf)
   const summary: ClusterSummary = {
     ...{ clusterId, createdAt, lastWriteAt: null, shards: shards.length, tableBytes: null },
     ...{ checkpoints, restoredFrom: null, damage: null },
   }
+  if (isNewer) return { ...summary, isNewer }
   try {
     const origin = await readObject(bucketOf(io), ORIGIN_OBJECT, originKey(shards[0]))
-    const source = all.find(other => other.shards[0] === origin?.ancestors[0].shard)
+    const source = origin && all.find(other => other.shards[0] === origin.ancestors[0].shard)
     summary.restoredFrom = source?.clusterId ?? null
     const states = await mapConcurrent(shards, SHARDS_AT_ONCE, async shard => {
       const { manifest, tails } = await newestState(io, shard)
