@@ -85,7 +85,8 @@ export class ReadReplica extends ReplicaReads {
 
   /**
    * How many milliseconds the replica may be behind the bucket, for the shard that is furthest
-   * behind. What the cluster has not written to the bucket yet comes on top.
+   * behind. Add the current leader's `recoveryPointMs` for a bound on the lag behind the cluster.
+   * A late upload of a former leader counts there, and not here.
    */
   lagMs(): number {
     return this.#engine.lagMs()

@@ -146,9 +146,11 @@ describe('a source that is alive', () => {
       await using source = await SourceStore.open(directory, { shards: 1 })
       await source.putAll('a')
       const key = await source.ship(0, [1, 8])
-      source.bucket.intercept({ method: 'get', key, times: 1 }, async () => {
-        await source.store.flush()
-        await source.bucket.delete([key])
+      let collecting: Promise<void> | undefined
+      // A hedged copy of the slow get must wait too.
+      source.bucket.intercept({ method: 'get', key }, () => {
+        collecting ??= source.store.flush().then(() => source.bucket.delete([key]))
+        return collecting
       })
       const restored = await source.restore({ partial })
       assert.deepEqual(await contentsOf(restored), await contentsOf(source.store))
