@@ -106,6 +106,13 @@ groups:
           summary: "The main thread of {{ $labels.instance }} is overloaded"
           description: Its shards may lose their leader. Give the process more CPU, or move load to other nodes.
 
+      - alert: WaymarkEventLoopStalled
+        expr: increase(waymark_event_loop_stalls_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The event loop of {{ $labels.instance }} was blocked for half an election timeout or longer"
+          description: Look for synchronous work in the host program, long garbage collections, or a paused or throttled process.
+
       - alert: WaymarkConnectionsRefused
         expr: increase(waymark_network_incidents_total{incident=~"secret|tls|cluster|history"}[5m]) > 0
         for: 10m

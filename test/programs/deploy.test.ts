@@ -92,6 +92,7 @@ test('Prometheus takes all queries; each alert fires for a sick node only', {
     ['waymark_bucket_request_duration_seconds_count{', '0+100', '0+100'],
     ['waymark_calls_total{code="UNAVAILABLE",', '3+0', '3+3'],
     ['waymark_event_loop_delay_seconds{percentile="99",', '0.01+0', '0.3+0'],
+    ['waymark_event_loop_stalls_total{', '1+0', '1+0x20 2+0'],
     ['waymark_network_incidents_total{incident="secret",', '1+0', '1+5'],
     ['waymark_certificate_expiry_timestamp_seconds{part="ca",', '1300000+0', '1200000+0'],
   ]

@@ -113,6 +113,14 @@ export const COUNTERS: Table<Value> = {
     'Rounds of heartbeats that this node has sent as a leader to confirm reads',
     (_, { clusterNode }) => clusterNode.node.readCounts().rounds,
   ],
+  waymark_event_loop_stalls_total: [
+    'Times that the event loop was blocked for half an election timeout or longer',
+    (_, { clusterNode }) => clusterNode.health.loopStalls.count,
+  ],
+  waymark_event_loop_stalled_seconds_total: [
+    'The time of these stalls',
+    (_, { clusterNode }) => clusterNode.health.loopStalls.totalMs / 1000,
+  ],
   waymark_network_sent_bytes_total: [
     'Bytes sent to other members',
     ({ network }) => network?.bytesSent ?? 0,

@@ -8,7 +8,7 @@ import { leadBy } from '../../../store/cluster/calls.ts'
 import { TestCluster } from '../../../store/cluster/test-cluster.ts'
 import { WorkerGate } from '../../../store/cluster/worker-gate.ts'
 import { TP } from '../../../store/threads/actor.ts'
-import { expectBetween, type KnownLoad } from '../../../support/known-loads.ts'
+import { expectBetween, type KnownLoad, stopwatch } from '../../../support/known-loads.ts'
 import { tlsOf } from '../../net/members.ts'
 import { QUIET } from './storage.ts'
 
@@ -85,6 +85,27 @@ export const CLUSTER_LOADS: readonly KnownLoad[] = [
       const added = (name: string): number[] => after.map((now, i) => now.added(before[i], name))
       assert.deepEqual(added('read_confirmations_total'), [2, 3])
       assert.deepEqual(added('read_rounds_total'), [2, 0])
+    },
+  },
+  {
+    title: 'a node shows the round trip to each member that responds, and its own stalls',
+    metrics: [
+      'member_round_trip_seconds',
+      ...['event_loop_stalls_total', 'event_loop_stalled_seconds_total'],
+    ],
+    async run(scrape) {
+      const seconds = stopwatch()
+      await using cluster = await TestCluster.start(3, OPTIONS)
+      const [first, trips] = [cluster.node(1), 'member_round_trip_seconds']
+      const reaching = (members: string) =>
+        scrape.when(first, now => String(Object.keys(now.by('member', trips))) === members)
+      const before = await reaching('2,3')
+      expectBetween(before.sum(trips, { member: '2' }), 1e-6, seconds())
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
+      await cluster.close(3)
+      const after = await reaching('2')
+      expectBetween(after.added(before, 'event_loop_stalls_total'), 1, seconds() / 0.15)
+      expectBetween(after.added(before, 'event_loop_stalled_seconds_total'), 0.35, seconds())
     },
   },
   {
