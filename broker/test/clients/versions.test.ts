@@ -24,10 +24,10 @@ const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = 
   "Debian's Sarama": [`${HERE}/go/old-sarama.txt`, 'sarama-dev='],
   'confluent-kafka': [`${HERE}/requirements.txt`, 'confluent-kafka=='],
   librdkafka: [`${HERE}/librdkafka/build.sh`, '\nversion='],
-  "Debian's librdkafka": ['.ci/run', 'librdkafka1='],
-  kcat: ['.ci/run', 'kcat='],
-  "Debian's confluent-kafka": ['.ci/run', 'python3-confluent-kafka='],
-  'kafka-python': ['.ci/run', 'python3-kafka='],
+  "Debian's librdkafka": ['.ci/install', 'librdkafka1='],
+  kcat: ['.ci/install', 'kcat='],
+  "Debian's confluent-kafka": ['.ci/install', 'python3-confluent-kafka='],
+  'kafka-python': ['.ci/install', 'python3-kafka='],
 }
 
 const page = readFileSync('docs/broker/compatibility.md', 'utf8')
