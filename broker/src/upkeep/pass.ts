@@ -149,15 +149,20 @@ export class Pass implements PassTimes {
     try {
       await work()
     } catch (error) {
-      if (error instanceof MetastoreError && error.code === 'CONFLICT') {
-        // Another leader, retention or a deletion came in between. The next pass decides again.
-        this.wasOvertaken = true
-        this.#broker.logger.debug(
-          { err: error, rule: this.#rule },
-          'background maintenance conflicted with another write',
-        )
-      } else if (!this.isOver && !isOfDeletedTopic(error)) this.failures.push(error)
+      this.noteFailure(error)
     }
+  }
+
+  /** Notes the failure of a part of the work. The pass reports it at its end. */
+  noteFailure(error: unknown): void {
+    if (error instanceof MetastoreError && error.code === 'CONFLICT') {
+      // Another leader, retention or a deletion came in between. The next pass decides again.
+      this.wasOvertaken = true
+      this.#broker.logger.debug(
+        { err: error, rule: this.#rule },
+        'background maintenance conflicted with another write',
+      )
+    } else if (!this.isOver && !isOfDeletedTopic(error)) this.failures.push(error)
   }
 
   /**

@@ -8,6 +8,8 @@
  *  3. Bytes from the bucket are checked first: damage on their way must not replace a good copy.
  *  4. Only the replacement changes anything. Before it the job may end at any step.
  *  5. Many extents take several replacements, each of which is right by itself.
+ *  6. An unreadable extent and a refused partition stay as they are, and hold up no others. The
+ *     pass gets their errors, so that the rule goes on too.
  */
 import { type Extent, MetastoreError, type PartitionEpoch } from 'waymark'
 import { nextTurn } from 'waymark/internal'
@@ -16,12 +18,14 @@ import { sorting } from '../base/sorting.ts'
 import { TURNS } from '../base/turns.ts'
 import { inParts } from '../base/write-room.ts'
 import { cutBatches, intactEnd, isWhole } from '../log/producers/stored-batches.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 import { type Job, TURN_EXTENTS_MAX } from './job.ts'
 import { joinedRange } from './joining.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { AS_UPKEEP } from './read-options.ts'
+import { mayBeOfOnePartition } from './refused-commits.ts'
 import { byPartition, type WrittenExtent } from './rewritten-objects.ts'
 
 /** The layout and replacement of an extent count as so many batches of objectBatchesMax. */
@@ -39,6 +43,8 @@ export interface Source extends Extent {
 }
 
 export class Rewrite {
+  /** After commit(): the partitions that had an unreadable extent, or were refused. */
+  readonly failed: Set<LedPartition> = new Set()
   readonly #broker: UpkeepParts
   readonly #pass: Pass
   readonly #job: Job
@@ -78,7 +84,7 @@ export class Rewrite {
 
   /**
    * @param movesAll also extents that stay as they are get a new object, to free the old one
-   * @throws MetastoreError CONFLICT when the logs have changed too much meanwhile
+   * @throws MetastoreError when the bucket or the shard fails; CONFLICT in another term
    */
   async commit(movesAll: boolean): Promise<void> {
     const all = this.#groups.flatMap(({ sources }) => sources)
@@ -86,6 +92,7 @@ export class Rewrite {
     const failures = new Map<string, unknown>()
     const read = await this.#job.read(missing, failures)
     for (const [i, bytes] of read.entries()) missing[i].bytes = bytes
+    if (failures.size > 0) await inTurns(this.#noteUnreadable(failures))
     await inTurns(this.#check(all))
     const extents = await inTurns(this.#join(movesAll))
     // Neighbouring partitions stay in the same objects, where one GET reads them.
@@ -93,8 +100,15 @@ export class Rewrite {
     for (const some of inParts(sorted, this.#broker.options.objectBatchesMax, () => EXTENT_WORK)) {
       await this.#replace(some)
     }
-    // The extents of an object that cannot be read stay, and have not held up the others.
-    for (const error of failures.values()) throw error
+  }
+
+  /** @param failures by object id */
+  *#noteUnreadable(failures: ReadonlyMap<string, unknown>): Walk {
+    for (const error of failures.values()) this.#pass.noteFailure(error)
+    for (const { partition, sources } of this.#groups) {
+      if (sources.some(({ objectId }) => failures.has(objectId))) this.failed.add(partition)
+      yield sources.length
+    }
   }
 
   /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */
@@ -144,7 +158,37 @@ export class Rewrite {
     })
     const { fence } = this.#groups[0].partition
     const options = { skipRefused: true, signal: this.#job.signal }
-    await fence.replaceObjects(this.#broker.store, { objects, expectedEpochs }, options)
+    try {
+      await fence.replaceObjects(this.#broker.store, { objects, expectedEpochs }, options)
+    } catch (error) {
+      if (!mayBeOfOnePartition(error)) throw error
+      if (partitions.size > 1 && !(await this.#areDeleted(extents))) {
+        return await this.#replaceHalves(extents, [...partitions])
+      }
+      for (const partition of partitions) this.failed.add(partition)
+      this.#pass.noteFailure(error)
+    }
+  }
+
+  /** Each half is uploaded again, because an object's footer must agree with its extents. */
+  async #replaceHalves(
+    extents: readonly WrittenExtent[],
+    partitions: LedPartition[],
+  ): Promise<void> {
+    const middle = partitions[partitions.length >> 1]
+    const at = extents.findIndex(({ topicPartition }) => topicPartition === middle)
+    await this.#replace(extents.slice(0, at))
+    await this.#replace(extents.slice(at))
+  }
+
+  /** The metastore refuses a replacement of only deleted records, and would refuse each half. */
+  async #areDeleted(extents: readonly WrittenExtent[]): Promise<boolean> {
+    for (const { topicPartition, lastOffset } of extents) {
+      const offsets = await orNothing(this.#broker.store.getOffsets(topicPartition, AS_UPKEEP))
+      if (offsets !== undefined && lastOffset >= offsets.startOffset) return false
+      if (!TURNS.hasTime()) await TURNS.later()
+    }
+    return true
   }
 }
 

@@ -43,8 +43,6 @@ export class Trimming {
     const due = found.filter(one => one !== undefined)
     for (const some of jobsOf(due, pass, one => ({ ...one, extentCount: 1 }))) {
       await this.#rewrite(pass, some)
-      if (this.#tried.size > TRIED_MAX) this.#tried.clear()
-      for (const { partition, startOffset } of some) this.#tried.set(keyOf(partition), startOffset)
     }
     return partitions.filter((_, i) => offsets[i]?.startOffset !== offsets[i]?.nextOffset)
   }
@@ -73,6 +71,10 @@ export class Trimming {
       }
       await mapConcurrent(due, pass.lanes, add)
       await rewrite.commit(false)
+      if (this.#tried.size > TRIED_MAX) this.#tried.clear()
+      for (const { partition, startOffset } of due) {
+        if (!rewrite.failed.has(partition)) this.#tried.set(keyOf(partition), startOffset)
+      }
     })
   }
 }

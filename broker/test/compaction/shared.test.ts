@@ -16,7 +16,7 @@ import { COMPACT, ON_DEMAND, upkeepOf } from './support.ts'
 const ROUNDS = 3
 
 /** Each partition gets one key three times. The topic `odd` has objects of its own. */
-async function start(t: TestContext, partitions: number) {
+async function start(t: TestContext, partitions: number, shards = 1) {
   const configs = { ...COMPACT, 'max.compaction.lag.ms': 1 }
   const problems: string[] = []
   const note = (details: { err?: Error }, message = ''): void => {
@@ -24,6 +24,7 @@ async function start(t: TestContext, partitions: number) {
   }
   const kit = await startBroker({
     ...ON_DEMAND,
+    metastore: { shards },
     topics: { many: { partitions, configs }, odd: { configs } },
     logger: { ...NO_LOGGER, warn: note, error: note },
   })
@@ -70,6 +71,18 @@ test('300 small logs read each object once, and share one object and one commit'
   assert.deepEqual([gets, puts - objects, commits.mock.callCount()], [objects, 1, 1])
   const values = (await kit.broker.records('many', { encoding: 'utf8' })).map(({ value }) => value)
   assert.deepEqual([values, problems], [new Array(300).fill('value 2'), []])
+})
+
+test('the small logs of three shards have one commit for each shard', async t => {
+  const { kit, problems, upkeep } = await start(t, 60, 3)
+  await using _ = kit
+  const { store } = kit.broker
+  const commits = t.mock.method(Metastore.prototype, 'compactObjects')
+  await upkeep.run()
+  const shards = commits.mock.calls.map(({ arguments: [{ updates }] }) => [
+    ...new Set(updates.map(({ topicPartition }) => store.shardOf(topicPartition))),
+  ])
+  assert.deepEqual([shards, await countIn(kit, 'many'), problems], [[[0], [1], [2]], 60, []])
 })
 
 test('a partition whose epoch has changed is refused alone', async t => {
@@ -121,3 +134,30 @@ for (const flaw of ['corrupt', 'unreadable']) {
     assert.match(problems.join(), new RegExp(flaw))
   })
 }
+
+test('a partition with many unreadable objects holds up no other', async t => {
+  const { kit, problems, upkeep } = await start(t, 20)
+  await using _ = kit
+  const record = { key: 'key', value: 'more', timestamp: Date.now() - 1000 }
+  for (let i = 0; i < 20; i++) await kit.broker.produce('odd', [record])
+  const denied = new Set(kit.bucket.keysOf(RECORD_PUTS).slice(-20))
+  kit.bucket.fail({ method: 'get', key: key => denied.has(key) })
+  await upkeep.run()
+  kit.bucket.heal()
+  assert.deepEqual([await countIn(kit, 'many'), await countIn(kit, 'odd')], [20, 23])
+  assert.match(problems.join(), /refuses/)
+})
+
+test('a partition whose update is invalid is refused alone', async t => {
+  const { kit, problems, upkeep } = await start(t, 20)
+  await using _ = kit
+  const [{ store }, topicId] = [kit.broker, await idOfOdd(kit)]
+  const commit = store.compactObjects.bind(store)
+  t.mock.method(store, 'compactObjects', async (...call: Parameters<typeof commit>) => {
+    if (call[0].updates.every(one => one.topicPartition.topicId !== topicId)) return commit(...call)
+    throw new MetastoreError('INVALID_REQUEST', 'invalid')
+  })
+  await upkeep.run()
+  assert.deepEqual([await countIn(kit, 'many'), await countIn(kit, 'odd')], [20, 3])
+  assert.deepEqual(problems, ['invalid'])
+})

@@ -8,9 +8,10 @@
  *  2. A partition that is refused fails alone. The others are uploaded again without it, because an
  *     object's mark and footer must agree with its extents (rewritten-objects.ts).
  */
-import { type CompactionUpdate, MetastoreError } from 'waymark'
+import type { CompactionUpdate } from 'waymark'
 import type { Job } from '../job.ts'
 import type { LedPartition, UpkeepParts } from '../parts.ts'
+import { mayBeOfOnePartition } from '../refused-commits.ts'
 import type { WrittenExtent } from '../rewritten-objects.ts'
 
 export interface Replacement {
@@ -41,8 +42,10 @@ export async function replaceTogether(
   failures: Failures,
 ): Promise<void> {
   if (all.length === 0) return
+  let isUploaded = false
   try {
     const objects = await job.put(all.flatMap(({ extents }) => extents))
+    isUploaded = true
     await Promise.all(all.map(one => one.confirm().catch(error => failures.set(one, error))))
     const confirmed = all.filter(one => !failures.has(one))
     if (confirmed.length < all.length)
@@ -55,19 +58,12 @@ export async function replaceTogether(
     const updates = all.map(({ update }) => update)
     await all[0].led.fence.compactObjects(broker.store, { objects, updates })
   } catch (error) {
-    if (all.length === 1 || !mayBeOfOnePartition(error)) {
+    if (all.length === 1 || !isUploaded || !mayBeOfOnePartition(error)) {
       for (const one of all) failures.set(one, error)
       return
     }
-    // The error does not name its partition, so halving finds it.
     const middle = all.length >> 1
     await replaceTogether(broker, job, all.slice(0, middle), failures)
     await replaceTogether(broker, job, all.slice(middle), failures)
   }
-}
-
-/** A CONFLICT has changed nothing. One of terms concerns the whole shard. */
-function mayBeOfOnePartition(error: unknown): boolean {
-  if (!(error instanceof MetastoreError) || error.code !== 'CONFLICT') return false
-  return !('leaderTerm' in Object(error.details))
 }
