@@ -40,7 +40,7 @@ export class LoginError extends Error {
 
 export class Stranger {
   readonly remoteAddress: string
-  /** Since when the broker waits for the client, by clock.monotonicMs(); undefined: it works. */
+  /** Since when the login has made no progress, by clock.monotonicMs(); undefined: it is served. */
   waitsSince: number | undefined = clock.monotonicMs()
   /** Called when its TLS handshake has succeeded. */
   onSecured: (() => void) | undefined
@@ -72,15 +72,13 @@ export class Stranger {
     return clock.setTimeout(() => this.refuse(new LoginError('timeout', message)), leftMs)
   }
 
-  /** Stops the client's time, and keeps its place, while it waits for the broker. */
+  /** Stops the client's time while it waits for the broker. Its silence counts anew afterwards. */
   async whileQueued(queued: Promise<void>): Promise<void> {
-    const { waitsSince } = this
     const leftMs = Math.max(1, this.#endsAt - clock.monotonicMs())
     clock.clear(this.#deadline)
-    this.waitsSince = undefined
     await queued
     this.signal.throwIfAborted()
-    this.waitsSince = waitsSince
+    this.waitsSince = clock.monotonicMs()
     this.#deadline = this.#endAfter(leftMs)
   }
 

@@ -24,11 +24,11 @@ const LOGIN = { caFile: CERTIFICATES.caFile }
 /** With the least memory, 64 connections may be in their login. */
 const OPTIONS = { listeners: [{ tls: CERTIFICATES.broker }], memoryBytesMax: 64 * 1024 ** 2 }
 
-/** A client that begins its hello, and then is silent. */
+/** A client that sends the first record of a long hello, and then is silent. */
 async function silent(address: string): Promise<Socket> {
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => {})
   await once(socket, 'connect')
-  socket.write(Buffer.from('16030140000100ffff', 'hex'))
+  socket.write(Buffer.from('16030100040100ffff', 'hex'))
   return socket
 }
 

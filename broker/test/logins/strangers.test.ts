@@ -8,9 +8,10 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { type ApiName, Broker } from '../../src/index.ts'
 import { APIS } from '../../src/protocol/apis.ts'
+import { TlsFront } from '../../src/security/logins/tls-front.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { frameOf, type Peer, withSizes } from '../network/peer.ts'
-import { WireClient } from '../support/wire-client.ts'
+import { until, WireClient } from '../support/wire-client.ts'
 import { CERTIFICATES } from './certificates.ts'
 import {
   expectEnd,
@@ -35,6 +36,8 @@ after(() => broker.close())
 const { address } = broker
 /** The head of a TLS record with a long ClientHello. */
 const HALF_HELLO = Buffer.from('16030140000100ffff', 'hex')
+/** A whole record with the head of a long ClientHello, for which a handshake begins. */
+const FIRST_RECORD = Buffer.from('16030100040100ffff', 'hex')
 
 async function untilConnections(count: number, on: Broker = broker): Promise<Scrape> {
   return await Scrape.when(on, scrape => scrape.sum('connections') === count)
@@ -122,7 +125,8 @@ test('a TLS handshake cannot grow without end', async () => {
   assert.deepEqual(await failures(), { tls: 2 })
 })
 
-test('strangers have a limit, take nothing from the budgets, and lock nobody out', async () => {
+test('strangers have a limit, take nothing from the budgets, and lock nobody out', async t => {
+  const { mock } = t.mock.method(TlsFront.prototype, 'secure')
   await untilConnections(0)
   using client = await WireClient.connect(address, { sasl: sasl() })
   await expectOpen(client)
@@ -132,7 +136,8 @@ test('strangers have a limit, take nothing from the budgets, and lock nobody out
     const isTls = i % 2 === 0
     peers.push(await peerOf(isTls ? broker.addressOf('SSL') : address))
     const half = withSizes(frameOf(0, 1, 64 * KIB)).subarray(0, 32 * KIB)
-    peers[i].socket.write(isTls ? HALF_HELLO : half)
+    peers[i].socket.write(isTls ? FIRST_RECORD : half)
+    if (isTls) await until('its handshake begins', () => mock.callCount() > i / 2)
     if (i < STRANGERS_MAX) await untilConnections(i + 2)
     else await peers[i - STRANGERS_MAX].closed()
   }
