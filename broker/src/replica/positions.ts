@@ -16,6 +16,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Client, Position, PositionChecks } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { SourceLogs } from './source-logs.ts'
+import { Stops } from './stops.ts'
 import { UploadedEnds } from './uploaded-ends.ts'
 
 /** A slow bucket holds up the other partitions of a fetch for so long. */
@@ -24,16 +25,8 @@ const LOOK_MS = 5000
 const SETTLE_MS = 5000
 /** After a look has failed, there is none for so long: each fetch would repeat it. */
 const PAUSE_MS = 2000
-/** The limits of the two tables. A full one is emptied, and the next fetches fill it again. */
-const STOPS_MAX = 50_000
+/** A full table is emptied. Each fetch judges a position beyond the end again, also in a session. */
 const DOUBTS_MAX = 10_000
-
-/** Where a connection has stopped in a partition. Its client may have dropped the last answer. */
-interface Stop {
-  topicId: string
-  asked: number
-  next: number
-}
 
 /** A position was beyond all uploads of a log-acknowledged partition. */
 interface Doubt {
@@ -46,6 +39,7 @@ interface PositionsParts {
   readonly replica: ReadReplica
   readonly logs: SourceLogs
   readonly logger: Logger
+  readonly hasTopic: (name: string) => boolean
   /** Resolves after a refresh that began after the call. */
   readonly refresh: () => Promise<void>
 }
@@ -53,8 +47,8 @@ interface PositionsParts {
 export class Positions implements PositionChecks {
   readonly #parts: PositionsParts
   readonly #uploads: UploadedEnds
-  /** By connection, topic name and partition. */
-  readonly #stops = new Map<string, Stop>()
+  /** By connection, so they end with it. */
+  readonly #stops = new WeakMap<object, Stops>()
   /** By topic id, partition and offset. */
   readonly #doubts = new Map<string, Doubt>()
   #pausedUntil = 0
@@ -85,34 +79,27 @@ export class Positions implements PositionChecks {
     const { topic, wanted } = position
     if (topic === undefined || wanted.fetchOffset <= 0) return false
     if (wanted.partition < 0 || wanted.partition >= topic.partitions) return false
-    if (this.#isOfEarlierTopic(client, topic, wanted)) {
+    const stops = client.connection && this.#stops.get(client.connection)
+    if (stops?.takeEarlier(topic, wanted.partition, wanted.fetchOffset)) {
       refuse(position, 'the topic was made again')
       return false
     }
     return wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)
   }
 
-  *noteStops(client: Client, positions: readonly Position[]): Walk {
+  *noteStops({ connection }: Client, positions: readonly Position[]): Walk {
     // The calls for tests have no connection.
-    if (client.connectedAt === undefined) return
+    if (connection === undefined) return
+    const stops = this.#stops.get(connection) ?? new Stops(this.#parts.hasTopic)
+    this.#stops.set(connection, stops)
     for (const { topic, wanted, log, records } of positions) {
       yield
       if (topic === undefined || log === undefined) continue
-      const key = stopKey(client, topic, wanted.partition)
       const last = records.at(-1) as Buffer | undefined
       const asked = wanted.fetchOffset
       const next = last === undefined ? asked : offsetAfter(last)
-      if (this.#stops.size >= STOPS_MAX) this.#stops.clear()
-      this.#stops.set(key, { topicId: topic.topicId, asked, next })
+      stops.note(topic, wanted.partition, asked, next)
     }
-  }
-
-  #isOfEarlierTopic(client: Client, topic: Topic, wanted: Position['wanted']): boolean {
-    const key = stopKey(client, topic, wanted.partition)
-    const stop = this.#stops.get(key)
-    if (stop === undefined || stop.topicId === topic.topicId) return false
-    this.#stops.delete(key)
-    return wanted.fetchOffset === stop.asked || wanted.fetchOffset === stop.next
   }
 
   async #isBeyondSource({ topicId, configs }: Topic, wanted: Position['wanted']): Promise<boolean> {
@@ -144,10 +131,6 @@ export class Positions implements PositionChecks {
     this.#pausedUntil = clock.monotonicMs() + PAUSE_MS
     this.#parts.logger.debug({ err }, 'cannot tell whether an offset is beyond the source')
   }
-}
-
-function stopKey({ host, connectedAt }: Client, { name }: Topic, partition: number): string {
-  return `${connectedAt} ${host} ${name} ${partition}`
 }
 
 function refuse(position: Position, reason: string): void {

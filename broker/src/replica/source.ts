@@ -70,7 +70,8 @@ export class Source implements ServedSource {
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     const refresh = (): Promise<void> => this.refresh()
     this.#logs = new SourceLogs({ ...parts, refresh })
-    this.positions = new Positions({ replica, logs: this.#logs, logger, refresh })
+    const hasTopic = (name: string): boolean => parts.topics.get(name) !== undefined
+    this.positions = new Positions({ replica, logs: this.#logs, logger, refresh, hasTopic })
     this.#refreshing = new Loop({
       work: () => this.#refresh(),
       intervalMs: parts.refreshIntervalMs,

@@ -7,7 +7,8 @@ import { after, before, test } from 'node:test'
 import { clock } from 'waymark/internal'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { call } from '../cluster/calls.ts'
-import { deleteTopic, type Topic } from '../model/calls.ts'
+import { createTopic, deleteTopic, type Topic } from '../model/calls.ts'
+import { Consumer } from '../sessions/consumer.ts'
 import { WireClient } from '../support/wire-client.ts'
 import { type Replica, read, Scene } from './scene.ts'
 
@@ -61,6 +62,22 @@ test('a consumer of the earlier topic is sent back, though the new one has its o
   assert.deepEqual(await read({ client }, topic, 1), [1])
   assert.equal(await read(replica, topic, 1), OFFSET_OUT_OF_RANGE)
   assert.deepEqual(await read(replica, topic, 1), [1])
+})
+
+test("a session's quiet partition is sent back, however much others have read", async () => {
+  await createTopic(scene.source.client, 'wide', 1000)
+  const old = await scene.topic('quiet', 'a')
+  await replica.refresh()
+  using consumer = await Consumer.connect(replica.broker.address)
+  // Each fetch reads the session's first quiet partition, which must be another.
+  await consumer.assign('wide', 1).assign('quiet', 1).settle()
+  for (let i = 0; i < 51; i++) {
+    using other = await Consumer.connect(replica.broker.address)
+    await other.assign('wide', 1000).send()
+  }
+  await consumer.poll()
+  await makeAgain(old, 'b', 'c')
+  assert.equal((await consumer.poll()).get('quiet-0')?.errorCode, OFFSET_OUT_OF_RANGE)
 })
 
 test('a log-acknowledged topic has time to upload what it has acknowledged', async t => {
