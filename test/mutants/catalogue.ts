@@ -11,6 +11,7 @@ import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
+import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
@@ -29,4 +30,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
+  ...SHARED_WORK_MUTANTS,
 ]

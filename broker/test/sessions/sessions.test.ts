@@ -9,6 +9,7 @@ import { Broker } from '../../src/index.ts'
 import { Logs } from '../../src/log/logs.ts'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { FetchSession } from '../../src/sessions/fetch-session.ts'
 import { FetchSessions } from '../../src/sessions/fetch-sessions.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { newBuffers } from '../support/buffers.ts'
@@ -73,6 +74,50 @@ test('partitions take turns when the limit has room for one', async () => {
   for (let i = 0; i < 12; i++) await broker.produce('a', [{ value: 'tea', partition: i % 4 }])
   for (let i = 0; i < 4; i++) await consumer.poll({ maxBytes: 1 })
   assert.deepEqual([...(consumer.positions.get('a')?.values() ?? [])], [1, 1, 1, 1])
+})
+
+/** A consumer that has read the two records of `a-3`, and a call that deletes the first. */
+async function behindTwoRecords(broker: Broker) {
+  const consumer = await quiet(broker)
+  await broker.produce(
+    'a',
+    ['tea', 'milk'].map(value => ({ value, partition: 3 })),
+  )
+  await consumer.poll()
+  const topics = [{ name: 'a', partitions: [{ partitionIndex: 3, offset: 1 }] }]
+  return { consumer, moveStart: () => call(broker.address, 'DeleteRecords', 2, { topics }) }
+}
+
+test('a quiet partition tells its new start', TIMEOUT, async () => {
+  await using broker = await Broker.start({ topics: { a: { partitions: 4 } } })
+  const { consumer, moveStart } = await behindTwoRecords(broker)
+  using _ = consumer
+  await consumer.settle()
+  await moveStart()
+  assert.equal((await consumer.poll()).get('a-3')?.logStartOffset, 1)
+})
+
+test('a start that moves between a read and its response is told next', TIMEOUT, async t => {
+  await using broker = await Broker.start({ topics: { a: { partitions: 4 } } })
+  const { consumer, moveStart } = await behindTwoRecords(broker)
+  using _ = consumer
+  const { mock } = t.mock.method(
+    FetchSession.prototype,
+    'telling',
+    function* (this: FetchSession, ...responses: Parameters<FetchSession['telling']>) {
+      mock.restore()
+      let hasMoved = false
+      void moveStart().finally(() => {
+        hasMoved = true
+      })
+      // A wide fetch pauses here by itself.
+      while (!hasMoved) yield
+      return yield* this.telling(...responses)
+    },
+  )
+  await consumer.poll()
+  assert.deepEqual(consumer.named, [])
+  assert.equal((await consumer.poll()).get('a-3')?.logStartOffset, 1)
 })
 
 test('a deleted topic ends the wait, and its successor is read', TIMEOUT, async t => {
