@@ -1,10 +1,12 @@
 /** `waymark bench` and `waymark tune`. Both use temporary stores, never the config's own data. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
+import { durationText } from '../base/units.ts'
 import { command, listOf, parseDuration, parseMemory, wholeNumber } from './arguments.ts'
 import { ENDPOINT_HELP } from './connect.ts'
 import { BENCH_PAGE, bench } from './tuning/bench.ts'
 import { CALL_KINDS, type Mix, mixText } from './tuning/mix.ts'
+import { ELECTION_TIMEOUT_MS, RTT_MS_MAX } from './tuning/trial-network.ts'
 import { SWEEPS, tune } from './tuning/tune.ts'
 
 const DEFAULT_MIX: Mix = { commit: 1, lookup: 20, put: 1, get: 1 }
@@ -14,6 +16,7 @@ const RATE_MAX = 1_000_000_000
 const SKEW_MAX = 10
 /** No timer can wait for 25 days. */
 const TIME_DAYS_MAX = 24
+const RTT_UNIT_MS: Record<string, number> = { us: 0.001, µs: 0.001, ms: 1, s: 1000 }
 const LEVELS = ['linearizable', 'leader', 'stale']
 const KINDS = Object.keys(CALL_KINDS)
 
@@ -23,7 +26,7 @@ export function addTuningCommands(program: Command): void {
     'waymark bench --threads 0,2,4 --workers 1,2 --shards 8',
     'waymark bench --mix commit=1 --callers 1024 -c node-1.yaml --dir /mnt/nvme',
     'waymark bench --nodes 3 --skew 1 --rate 10000,20000,40000',
-    'waymark bench --nodes 3 --read-leases',
+    'waymark bench --nodes 3 --rtt 2ms --read-leases',
     'waymark bench -c broker.yaml --bucket s3://my-bucket/trials --extents 50000000',
   ])
   withTrialOptions(benchCommand, '10s')
@@ -36,6 +39,7 @@ export function addTuningCommands(program: Command): void {
     .action(bench)
   const tuneCommand = command(program, 'tune', 'find the best settings for a mix of calls', [
     'waymark tune',
+    'waymark tune -c broker.yaml --nodes 3 --rtt 0.5ms',
     'waymark tune --mix commit=1,lookup=100 --partitions 5000 --memory 1000',
     'waymark tune --mix-from <(curl -s broker:4300/metrics) --only workers,shards',
   ])
@@ -69,6 +73,7 @@ function withTrialOptions(declared: Command, defaultTime: string): Command {
     .option('--shards <counts>', 'shards, as in 4,8', counts)
     .addOption(time.argParser(parseTrialTime).default(parseDuration(defaultTime), defaultTime))
     .option('--nodes <count>', 'members of a cluster, each a process', wholeNumber(1, NODES_MAX), 1)
+    .option('--rtt <duration>', 'a network round trip between the nodes, as in 2ms', parseRtt)
     .option('--bucket <url>', 'work below a new prefix of this bucket; default: a folder in --dir')
     .option('--endpoint <url>', ENDPOINT_HELP)
     .option('--dir <dir>', 'a directory on the disk to measure', '.')
@@ -97,6 +102,20 @@ function parseSweeps(text: string): string[] {
 function parseSkew(text: string): number {
   if (/^(\d+|\d*\.\d+)$/.test(text) && Number(text) <= SKEW_MAX) return Number(text)
   throw new InvalidArgumentError(`use a number from 0 to ${SKEW_MAX}, such as 0.99`)
+}
+
+/** Unlike other durations it keeps fractions. A number alone is milliseconds, as ping prints them. */
+function parseRtt(text: string): number {
+  const [, amount, unit = 'ms'] = /^(\d+|\d*\.\d+) ?(us|µs|ms|s)?$/.exec(text.toLowerCase()) ?? []
+  if (amount === undefined) {
+    throw new InvalidArgumentError('use one duration, such as 2ms, 0.5ms or 300us')
+  }
+  const ms = Number(amount) * RTT_UNIT_MS[unit]
+  if (ms <= RTT_MS_MAX) return ms
+  throw new InvalidArgumentError(
+    `use at most ${durationText(RTT_MS_MAX)}, because the nodes of a trial have an election ` +
+      `timeout of ${durationText(ELECTION_TIMEOUT_MS)}`,
+  )
 }
 
 function parseTrialTime(text: string): number {

@@ -5,6 +5,7 @@ import { table } from '../output.ts'
 import {
   callsTable,
   requestsTable,
+  SUMMARY_HEADINGS,
   settingsText,
   summaryOf,
   totalsText,
@@ -13,8 +14,6 @@ import {
 } from './trial-report.ts'
 import type { TrialResult } from './trial-result.ts'
 import { valueText } from './tuned.ts'
-
-const HEADINGS = ['Calls per second', 'p50', 'p99', 'CPU per call', 'Memory', 'Bottleneck']
 
 /** Several trials tell their common settings once, and end in one table. */
 export function benchParagraphs(trials: readonly TrialResult[], tellsRequests: boolean): string[] {
@@ -44,7 +43,7 @@ export function benchPage(trials: readonly TrialResult[], setUp: string): string
     return [label || 'all', verdictText(trial)]
   })
   const body = `<p><strong>${page.escaped(allWarnings(trials))}</strong></p>
-${latencyCharts(trials, varied)}<h2>Trials</h2>${page.table([...varied, ...HEADINGS], rows)}
+${latencyCharts(trials, varied)}<h2>Trials</h2>${page.table([...varied, ...SUMMARY_HEADINGS], rows)}
 <h2>Bottlenecks</h2><div class="stack">${page.table(['Trial', 'What limits it'], verdicts)}
 <p>${page.escaped(settingsText(trials[0], varied))}</p></div>`
   return page.reportPage('Waymark bench', setUp, body)
@@ -65,6 +64,7 @@ function latencyCharts(trials: readonly TrialResult[], varied: readonly string[]
         isLogarithmic: own.every(({ calls }) => calls[i].p50Ms > 0),
         x: own.map(({ callsPerSecond }) => countText(callsPerSecond)),
         lines: {
+          'p99.9': own.map(({ calls }) => calls[i].p999Ms),
           p99: own.map(({ calls }) => calls[i].p99Ms),
           p50: own.map(({ calls }) => calls[i].p50Ms),
         },

@@ -10,6 +10,9 @@ const CORES_FULL = 0.9
 const KEPT_UP = 0.95
 const SLOWED_MIN = 0.25
 const CONFIRMING_MIN = 0.25
+/** Shares of their time in which callers wait for the network: worth naming, and most of it. */
+const NETWORK_MIN = 0.25
+const NETWORK_MOSTLY = 0.5
 const IN_FLIGHT_MIN = 0.5
 const SLOW_REQUEST_MS = 100
 /** A miss costs as much as ten lookups or more, so a few in a hundred calls matter. */
@@ -44,6 +47,8 @@ export interface NodeFigures {
   isBlockCacheFull: boolean
   /** Those of linearizable reads, and an estimate of the share in which a caller waited for one. */
   confirmations: { perSecond: number; meanMs: number; waitShare: number }
+  /** With --rtt: the median round trip, and the estimated share in which a caller waited for it. */
+  network?: { rttMs: number; waitShare: number }
   /** The shards that this node leads. */
   shards: { shard: number; worker: number; callsPerSecond: number }[]
 }
@@ -57,7 +62,7 @@ export interface Figures {
 export interface Finding {
   part:
     | ('main thread' | 'calling threads' | 'worker' | 'I/O pool')
-    | ('disk' | 'bucket' | 'block cache' | 'confirmations' | 'cores' | 'none')
+    | ('disk' | 'bucket' | 'block cache' | 'confirmations' | 'network' | 'cores' | 'none')
   /** Null if the part belongs to no node. */
   nodeId: number | null
   /** The measured figure, and the setting that helps. Both are whole sentences. */
@@ -101,7 +106,12 @@ export function verdictOf(trial: Measured): Verdict {
   // the rate.
   const cpu = [...find(blockCache, confirmations), ...threads]
   const before = threads.length === 0 ? [...waits, ...cpu] : [...cpu, ...waits]
-  const limits: Finding[] = before.length > 0 ? before : [...fullCores(trial), ...find(disk)]
+  const local: Finding[] = before.length > 0 ? before : [...fullCores(trial), ...find(disk)]
+  // The estimate of the network's share is low, so less than half suffices if nothing is busy.
+  const remote = find(network)
+  const isIdle = [...threads, ...waits, ...fullCores(trial)].length === 0
+  const isRemote = remote.some(({ weight }) => isIdle || weight >= NETWORK_MOSTLY)
+  const limits = isRemote ? [...remote, ...local] : [...local, ...remote]
   const isNew = (hint: Finding): boolean =>
     !limits.some(({ figure }) => figure.includes(hint.figure))
   const hints = find(hotShard, slowRequests).filter(isNew)
@@ -186,6 +196,22 @@ function confirmations(node: NodeFigures): Found | false {
     "Reads with consistency 'leader' may miss acknowledged writes after a failover, and 'stale' " +
     'ones whenever a replica lags (--consistency).'
   return { part: 'confirmations', weight, figure, advice }
+}
+
+function network(node: NodeFigures): Found | false {
+  if (node.network === undefined) return false
+  const { rttMs, waitShare: weight } = node.network
+  if (weight < (rttMs > node.logWriteMs ? NETWORK_MIN : NETWORK_MOSTLY)) return false
+  const figure =
+    `Callers waited ${percent(weight)} of their time or more for round trips between the nodes, ` +
+    `${durationText(rttMs)} each.`
+  const advice =
+    'Keep more calls in flight (--callers) or make larger batches, since they share a round ' +
+    'trip. Only members that are nearer to each other (--rtt) make a single write faster.'
+  const forReads = confirmations(node)
+    ? ' Reads need no round trip with --read-leases or a weaker --consistency.'
+    : ''
+  return { part: 'network', weight, figure, advice: advice + forReads }
 }
 
 function ioPool(node: NodeFigures, trial: Measured): Found | false {

@@ -13,7 +13,11 @@ import { drawIndex, type Workload } from './workload.ts'
 
 /** After so many calls a caller lets the event loop turn, as a broker does for its network. */
 const CALLS_A_TURN = 16
-/** Reading the clock costs as much as a lookup, so full load times only some of many calls. */
+/**
+ * Reading the clock costs as much as a lookup, so full load times only a sample of a kind of call
+ * that exceeds this rate. Below it every call is timed, so that the maximum misses none.
+ */
+const TIMED_PER_MS_MAX = 50
 const TIMED_ONE_IN = 16
 const FIRST_CALLS_TIMED = 1024
 /** The calls that are overdue at the end are recorded in so many groups. */
@@ -60,6 +64,8 @@ export class Load {
   #nextDueAt = 0
   #isWaking = false
   #begunAt = 0
+  /** A kind that has begun this many calls is sampled. The number grows with the time. */
+  #timedCallsMax = FIRST_CALLS_TIMED
   #loopUse = performance.eventLoopUtilization()
 
   constructor(workload: Calls, { mix, callers, rate }: LoadOptions) {
@@ -84,6 +90,7 @@ export class Load {
   /** Forgets the warm-up, and the calls that are overdue from it. */
   beginMeasuring(): void {
     this.#begunAt = clock.monotonicMs()
+    this.#timedCallsMax = FIRST_CALLS_TIMED
     this.#nextDueAt = this.#begunAt + (this.#intervalMs ?? 0) / 2
     this.#loopUse = performance.eventLoopUtilization()
     this.#workload.callsByShard.fill(0)
@@ -131,11 +138,15 @@ export class Load {
   async #callForever(): Promise<never> {
     for (let calls = 1; ; calls++) {
       const tally = this.#tallies[drawIndex(this.#weightSums)]
-      const standsFor = tally.begun < FIRST_CALLS_TIMED ? 1 : TIMED_ONE_IN
+      const standsFor = tally.begun < this.#timedCallsMax ? 1 : TIMED_ONE_IN
       const calledAt = tally.begun++ % standsFor === 0 ? clock.monotonicMs() : undefined
       await this.#workload[tally.kind]()
       tally.ended++
-      if (calledAt !== undefined) record(tally.latencies, clock.monotonicMs() - calledAt, standsFor)
+      if (calledAt !== undefined) {
+        const now = clock.monotonicMs()
+        record(tally.latencies, now - calledAt, standsFor)
+        this.#timedCallsMax = FIRST_CALLS_TIMED + TIMED_PER_MS_MAX * (now - this.#begunAt)
+      }
       if (calls % CALLS_A_TURN === 0) await nextTurn()
     }
   }

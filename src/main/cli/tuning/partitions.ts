@@ -15,7 +15,7 @@ export interface Seat {
   readonly threads: number
 }
 
-export function nodeIdsOf(nodes: number): number[] {
+function nodeIdsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, i) => i + 1)
 }
 

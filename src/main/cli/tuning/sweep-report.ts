@@ -3,11 +3,11 @@ import { type Chart, chart, escaped, reportPage, table, tiles } from '../../admi
 import { bytesText, countText, durationText, plural } from '../../base/units.ts'
 import type { Settings } from '../../config/settings.ts'
 import { isClearlyFaster, type Point, rateLimit, type Sweep, speedUp } from './sweep.ts'
-import { settingsText, summaryOf, verdictText, warnings } from './trial-report.ts'
+import { SUMMARY_HEADINGS, settingsText, summaryOf, verdictText, warnings } from './trial-report.ts'
 import { exactText, valueText } from './tuned.ts'
 
 const RATES = { median: 'callsPerSecond', slowest: 'slowest', 'fastest round': 'fastest' } as const
-const LATENCIES = { p99: 'p99Ms', p50: 'p50Ms' } as const
+const LATENCIES = { 'p99.9': 'p999Ms', p99: 'p99Ms', p50: 'p50Ms' } as const
 
 /** The config that the advice is for. */
 export interface Advised {
@@ -114,6 +114,9 @@ export function sweepPage(result: Sweep, setUp: string, config: Advised): string
   const memoryCharts = curves.map(({ name, points }) =>
     chartOf(name, name, 'bytes', points, { 'under a long load': 'memoryBytes' }),
   )
+  const trials = pointRows(result).map(row =>
+    Object.entries(row).map(([name, cell]) => (name === 'memoryBytes' ? bytesText(cell) : cell)),
+  )
   const body = `${figures}<p><strong>${escaped(sweepWarnings(result))}</strong></p>
 <h2>Settings to use</h2><div class="stack">
 ${table(['Setting', 'Use', 'Why'], choices(result).map(Object.values))}
@@ -121,7 +124,8 @@ ${table(['Setting', 'Use', 'Why'], choices(result).map(Object.values))}
 <p>${escaped(verdictText(after))}</p><p>${escaped(settingsText(after))}</p></div>
 <h2>${heading}</h2><p>${escaped(scalingText(result))}</p>
 <div class="charts">${rateCharts.join('')}</div>
-<h2>Memory of the process</h2><div class="charts">${memoryCharts.join('')}</div>`
+<h2>Memory of the process</h2><div class="charts">${memoryCharts.join('')}</div>
+<h2>Trials</h2>${table(['Trial', ...SUMMARY_HEADINGS], trials)}`
   return reportPage('Waymark tune', setUp, body)
 }
 

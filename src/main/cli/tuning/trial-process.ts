@@ -1,10 +1,13 @@
 /**
- * The process of one node of a trial, or of a fill. It does the steps that node-process.ts asks
- * for. Its calling threads run this file too.
+ * The process of one node of a trial, of a trial's relays, or of a fill. It does the steps that
+ * node-process.ts asks for. A node's calling threads run this file too.
  */
 import { isMainThread } from 'node:worker_threads'
 import { clock } from '../../../shared/clock.ts'
 import type { MetastoreOptions } from '../../options/options.ts'
+import { type CpuTimes, measureCpuTimes } from '../cpu-times.ts'
+import { DelayLine } from './delay-line.ts'
+import { type Route, startRelay } from './relay.ts'
 import {
   type Filled,
   fill,
@@ -23,6 +26,10 @@ export interface Steps {
   spreadLeaders(): Promise<void>
   prepare(): Promise<void>
   measure(): Promise<NodeResult>
+  /** The relays have no delay until delay(), so that a long round trip does not slow the set-up. */
+  relay(routes: readonly Route[]): Promise<void>
+  delay(rttMs: number): Promise<void>
+  cpuSinceDelay(): Promise<CpuTimes>
 }
 
 /** A step's result; the extents that a fill has written so far; or the failure of the process. */
@@ -32,6 +39,8 @@ export type StepMessage =
   | { failure: { code: string | undefined; message: string } }
 
 let node: TrialNode
+let cpuSinceDelay: () => CpuTimes
+const line = new DelayLine()
 
 const STEPS: Steps = {
   async fill(options, workload) {
@@ -49,6 +58,14 @@ const STEPS: Steps = {
   spreadLeaders: () => node.spreadLeaders(),
   prepare: () => node.prepare(fail),
   measure: () => node.measure(),
+  async relay(routes) {
+    await Promise.all(routes.map(route => startRelay(route, line)))
+  },
+  async delay(rttMs) {
+    line.delayMs = rttMs / 2
+    cpuSinceDelay = measureCpuTimes([], [])
+  },
+  cpuSinceDelay: async () => cpuSinceDelay(),
 }
 
 function send(message: StepMessage, then = (): void => {}): void {

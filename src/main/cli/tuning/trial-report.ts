@@ -2,6 +2,8 @@
 import { countText, durationText } from '../../base/units.ts'
 import { properties, table } from '../output.ts'
 import type { Finding } from './bottleneck.ts'
+import type { Percentiles } from './latencies.ts'
+import type { RoundTrip } from './network-figures.ts'
 import type { TrialResult } from './trial-result.ts'
 import { valueText } from './tuned.ts'
 
@@ -9,6 +11,7 @@ const BUSY = 'The machine was busy: trials waited for cores that other programs 
 const SHORT =
   'The trial did not fill its memtables. So its memory is estimated, and its rate has the cost ' +
   'of flushes but not of all compactions: raise --time.'
+const LATE_FACTOR = 2
 const LINE_COLUMNS = 100
 
 /** @param skipped the names of settings that are told elsewhere */
@@ -31,17 +34,40 @@ export function warnings(result: TrialResult, others: readonly TrialResult[] = [
   return texts.map(text => wrapped(text.split(' '))).join('\n')
 }
 
-export function verdictText({ bottleneck, otherLimits, nodes }: TrialResult): string {
+/** With --rtt, it begins with the measured round trip. */
+export function verdictText({ bottleneck, otherLimits, nodes, rtt }: TrialResult): string {
   const text = (label: string, finding: Finding): string =>
     wrapped(
       `${label}: ${partText(finding, nodes)}. ${finding.figure} ${finding.advice}`.split(/ (?!%)/),
     )
-  return [text('Bottleneck', bottleneck), ...otherLimits.map(one => text('Also', one))].join('\n')
+  const limits = [text('Bottleneck', bottleneck), ...otherLimits.map(one => text('Also', one))]
+  return [...(rtt ? [roundTripText(rtt)] : []), ...limits].join('\n')
+}
+
+function roundTripText({ askedMs, p50Ms, p99Ms, delayCores }: RoundTrip): string {
+  const isLate = p50Ms > LATE_FACTOR * askedMs
+  const text =
+    `Measured round trip: ${durationText(p50Ms)}, with a p99 of ${durationText(p99Ms)}. ` +
+    (isLate ? 'That is far above --rtt: this machine is too busy or too slow for it. ' : '') +
+    `The delay used ${Math.round(100 * delayCores)} % of a core, which the CPU times leave out.`
+  return wrapped(text.split(/ (?!%)/))
 }
 
 function partText({ part, nodeId }: Finding, nodes: number): string {
   return nodes > 1 && nodeId !== null ? `${part}, on node ${nodeId}` : part
 }
+
+/** The headings of summaryOf() on a page. */
+export const SUMMARY_HEADINGS: readonly string[] = [
+  'Calls per second',
+  'p50',
+  'p99',
+  'p99.9',
+  'Maximum',
+  'CPU per call',
+  'Memory',
+  'Bottleneck',
+]
 
 /** The cells of a trial's row in a table of several. */
 export function summaryOf(result: TrialResult): object {
@@ -85,8 +111,9 @@ export function totalsText(result: TrialResult): string {
   })
 }
 
-function latencyCells({ p50Ms, p99Ms }: Pick<TrialResult, 'p50Ms' | 'p99Ms'>): object {
-  return { p50: durationText(p50Ms), p99: durationText(p99Ms) }
+function latencyCells({ p50Ms, p99Ms, p999Ms, maxMs }: Percentiles): object {
+  const [p50, p99, p999, max] = [p50Ms, p99Ms, p999Ms, maxMs].map(durationText)
+  return { p50, p99, 'p99.9': p999, max }
 }
 
 /** Joins the pieces with spaces, and indents each line after the first. */

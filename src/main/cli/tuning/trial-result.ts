@@ -1,9 +1,16 @@
 /** The result of a trial, from what its nodes have measured. */
 import type { Settings } from '../../config/settings.ts'
 import { type CpuByThread, cpuUseOf } from '../cpu-times.ts'
-import { type Figures, type Verdict, verdictOf } from './bottleneck.ts'
-import { percentilesOf, sum } from './latencies.ts'
+import { type Figures, type NodeFigures, type Verdict, verdictOf } from './bottleneck.ts'
+import { type Percentiles, percentilesOf, sum } from './latencies.ts'
 import type { CallKind } from './mix.ts'
+import {
+  type NetworkUse,
+  networkWaitOf,
+  type RoundTrip,
+  roundTripOf,
+  withoutRelays,
+} from './network-figures.ts'
 import type { RequestTally } from './node-meter.ts'
 import type { NodeResult } from './trial-node.ts'
 
@@ -18,14 +25,11 @@ export interface Trial {
   readonly cores?: number | undefined
 }
 
-interface Percentiles {
-  p50Ms: number
-  p99Ms: number
-}
-
 /** Rates, bytes and CPU times are those of all nodes together. The percentiles are of all calls. */
 export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percentiles, Verdict {
   nodes: number
+  /** The round trip between the nodes; null without --rtt. */
+  rtt: RoundTrip | null
   /** The fixed rate that was asked for; null at full load. */
   rate: number | null
   callsPerSecond: number
@@ -59,6 +63,7 @@ export function resultOf(
   trial: Trial,
   nodes: readonly NodeResult[],
   replicas: number,
+  network?: NetworkUse,
 ): TrialResult {
   const { settings, threads, rate = null } = trial
   const loads = nodes.flatMap(node => node.loads)
@@ -69,7 +74,7 @@ export function resultOf(
   })
   const callsPerSecond = sum(calls.map(one => one.perSecond))
   const cpu = cpuUseOf(
-    nodes.map(node => node.cpu),
+    nodes.map(node => (network ? withoutRelays(node.cpu, network.cpu) : node.cpu)),
     Math.max(1, callsPerSecond),
   )
   const rowBytes = sum(nodes.map(node => node.rowBytes))
@@ -77,11 +82,14 @@ export function resultOf(
   const held = replicas / nodes.length
   const roomBytes = (2 * Math.ceil(held * settings.shards) + 3) * settings.memtableBytesMax
   const unfilledBytes = rowBytes > 0 ? Math.max(0, Math.round(roomBytes - held * rowBytes)) : 0
-  const figures = { nodes: nodes.map(node => node.figures), coresBusy: cpu.coresBusy }
+  const rtt = network ? roundTripOf(network) : null
+  const figuresOf = (node: NodeResult): NodeFigures =>
+    rtt && replicas > 1 ? { ...node.figures, network: networkWaitOf(node, rtt) } : node.figures
+  const figures = { nodes: nodes.map(figuresOf), coresBusy: cpu.coresBusy }
   return {
     // A worker without a shard is not started.
     settings: { ...settings, workers: Math.min(settings.workers, settings.shards) },
-    ...{ threads, nodes: nodes.length, rate, callsPerSecond, calls },
+    ...{ threads, nodes: nodes.length, rtt, rate, callsPerSecond, calls },
     ...percentilesOf(loads.flatMap(load => load.calls.map(one => one.latencies))),
     ...{ cpuUs: cpu.allUs, mainCpuUs: cpu.byThread.main, cpuUsByThread: cpu.byThread },
     ...{ wasBusy: cpu.wasBusy, isShort: unfilledBytes > 0 },

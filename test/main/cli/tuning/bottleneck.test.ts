@@ -57,6 +57,9 @@ const ALONE: [Partial<NodeFigures>, RegExp][] = [
     CONFIRMING,
     /^confirmations@1: .* 80 % .* 900 .* 2 ms .* readLeases .* clock .* 'leader' may miss/,
   ],
+  [{ network: { rttMs: 2, waitShare: 0.7 } }, /^network@1: .* 70 % .* 2 ms .*--callers.* nearer/],
+  [{ network: { rttMs: 2, waitShare: 0.1 } }, /^none/],
+  [{ network: { rttMs: 2, waitShare: 0.3 }, diskBusy: 1, logWriteMs: 4 }, /^disk/],
   [{ blockHitsPerSecond: 0, blockMissesPerSecond: 2 }, /^none/],
 ]
 
@@ -78,6 +81,11 @@ test('a cause is named before its effect', () => {
   assert.equal(parts({ ...CONFIRMING, mainBusy: 1 }), 'confirmations,main thread')
   assert.equal(parts({ ...misses, fetchesInFlight: 9, requestsInFlight: 9 }), 'bucket,block cache')
   assert.equal(parts({ mainBusy: 0.8, workersBusy: [1, 0], diskBusy: 1 }), 'worker,main thread')
+  const far = (waitShare: number) => ({ network: { rttMs: 2, waitShare } })
+  assert.equal(parts({ ...far(0.4), ...CONFIRMING }), 'network,confirmations')
+  assert.equal(parts({ ...far(0.4), diskBusy: 1 }), 'network,disk')
+  assert.equal(parts({ ...far(0.4), mainBusy: 1 }), 'main thread,network')
+  assert.equal(parts({ ...far(0.6), mainBusy: 0.8 }), 'network,main thread')
 })
 
 test('a hot shard and a slow bucket are named before they limit the trial', () => {

@@ -67,6 +67,20 @@ test('at full load only the calls in flight see a stall', async t => {
   assertNear(p99Ms, 10)
 })
 
+test('the maximum has a stall of any one call, which p99.9 leaves out', async t => {
+  const pass = simulateClock(t)
+  let begun = 0
+  const lookup = (): Promise<void> => sleep(++begun === 1500 ? 700 : begun % 400 === 0 ? 50 : 1)
+  const calls = { lookup, share: 1, callsByShard: [] } as never
+  const load = new Load(calls, { mix: { lookup: 1 }, callers: 1, rate: undefined })
+  load.start()
+  await pass(sleep(3000))
+  const { p99Ms, p999Ms, maxMs } = percentilesOf([load.result().calls[0].latencies])
+  assertNear(p99Ms, 1)
+  assertNear(p999Ms, 50)
+  assertNear(maxMs, 700)
+})
+
 test('a node that leads no partition makes no call', async t => {
   assert.equal((await measure(t, { rate: 100, share: 0 })).inFlightMax, 0)
 })
