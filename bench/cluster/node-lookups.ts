@@ -11,8 +11,6 @@ import { type LookupOrder, type LookupReport, lookUp } from './lookup-loop.ts'
 export const PARTITIONS = 640
 const EXTENTS_A_COMMIT = 10
 const FILLING_CALLERS = 256
-/** More than a commit and its 100 lookups can reach. */
-const COMMITS_A_MS_MAX = 30
 
 export class NodeLookups {
   readonly #store: Metastore
@@ -27,14 +25,12 @@ export class NodeLookups {
     this.#committer = new Committer(store, PARTITIONS, EXTENTS_A_COMMIT)
   }
 
-  /** Fills the shard before its first round, and gets the object ids of a round's commits. */
-  async prepare({ shard, extentsPerPartition, hasCommits, cpuMs }: LookupOrder): Promise<void> {
+  /** Fills the shard before its first round. */
+  async prepare({ shard, extentsPerPartition }: LookupOrder): Promise<void> {
     if (this.#commits[shard] === 0) {
       const count = (extentsPerPartition * PARTITIONS) / EXTENTS_A_COMMIT
-      await this.#committer.preregisterIn(shard, count)
       await callInFlight(count, FILLING_CALLERS, () => this.#commit(shard))
     }
-    if (hasCommits) await this.#committer.preregisterIn(shard, COMMITS_A_MS_MAX * cpuMs)
     // A linearizable read, so that the stale ones find all extents.
     await this.#store.getOffsets(this.#partitions[shard][0])
   }

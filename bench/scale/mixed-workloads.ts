@@ -6,6 +6,7 @@ import { Answers } from '../harness/answers.ts'
 import { callAtRate, callInFlight } from '../harness/in-flight.ts'
 import { type Case, type Round, WAYMARK } from '../harness/measure.ts'
 import type { Metastore } from '../harness/measured-store.ts'
+import { ObjectIds } from '../harness/object-ids.ts'
 import { atMost, FIRST_BUILD } from '../harness/targets.ts'
 import { sized } from '../store/context.ts'
 import { untilIdle } from './background.ts'
@@ -121,19 +122,19 @@ export async function runBesideMisses(context: ScaleContext): Promise<void> {
   const everyGroup = groupsOf(store, reference.partitions, COMMIT_PARTITIONS)
   const groups = everyGroup.filter((_, i) => i % Math.ceil(everyGroup.length / 8) === 0)
   const step = sized(context, 150, 2)
+  const ids = new ObjectIds(store)
   let length = reference.length
 
   const run = async (load: Load, answers: Answers): Promise<Round> => {
     const { count, partitions, offsets, baseOffsets } = source.next('uniform', 1000 * step, 1)
-    const ids = await Promise.all(groups.map(([near]) => store.preregisterObjects(near, step)))
     let lookups = 0
     const lookUp = async (): Promise<void> => {
       const i = lookups++ % count
       const found = await store.findByOffset(all[partitions[i]], offsets[i])
       answers.expect(found.baseOffset, baseOffsets[i])
     }
-    const commitTo = (group: readonly TopicPartition[], g: number): Promise<Round> =>
-      callInFlight(step, 1, i => commit(store, group, ids[g][i], length + i))
+    const commitTo = (group: readonly TopicPartition[]): Promise<Round> =>
+      callInFlight(step, 1, async i => commit(store, group, await ids.take(group[0]), length + i))
     let round: Round | undefined
     const commitAll = async (): Promise<Round> => {
       const startedAt = performance.now()

@@ -3,8 +3,9 @@
  * its answers. They are checked by what extents are made of, so no committed one is kept.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
-import { type AttachedMetastore, MetastoreError, type TopicPartition } from '../../src/index.ts'
+import { type AttachedMetastore, MetastoreError } from '../../src/index.ts'
 import { Answers } from '../harness/answers.ts'
+import { ObjectIds } from '../harness/object-ids.ts'
 import { Random } from '../harness/random.ts'
 import { COUNT, type Log, recordSince, type SoakState } from './soak-state.ts'
 
@@ -22,8 +23,6 @@ export const EXTENT_OFFSETS = 100
 const EXTENT_BYTES = 4096
 /** Share of the extents kept that retention drops in one call. */
 const DROPPED_SHARE = 0.05
-const OBJECT_IDS_MIN = 256
-const OBJECT_IDS_AT_ONCE = 1024
 /** Partitions in a fetch: it looks for one offset in each, and then waits for the network. */
 const PARTITIONS_A_FETCH = 16
 /** One fetch in so many looks for old extents, the others for new ones. */
@@ -41,14 +40,14 @@ export class SoakCallers {
   readonly #part: Part
   readonly #answers = new Answers()
   readonly #random: Random
-  readonly #objectIds: ObjectIds[]
+  readonly #objectIds: ObjectIds
 
   constructor(store: AttachedMetastore, state: SoakState, part: Part) {
     this.#store = store
     this.#state = state
     this.#part = part
     this.#random = new Random(2_463_534_242 + part.thread)
-    this.#objectIds = state.logs.map(([log]) => new ObjectIds(store, log.topicPartition))
+    this.#objectIds = new ObjectIds(store)
   }
 
   /** Resolves when the soak has ended. @throws what a caller has failed with */
@@ -83,8 +82,8 @@ export class SoakCallers {
     const chosen: Log[] = own.slice(0, count)
     for (let next = 0; !this.#hasEnded; next = (next + count) % own.length) {
       for (let i = 0; i < count; i++) chosen[i] = own[(next + i) % own.length]
-      const objectId = await this.#objectIds[shard].take()
       const calledAt = performance.now()
+      const objectId = await this.#objectIds.take(chosen[0].topicPartition, sharers)
       await this.#commit(objectId, chosen)
       recordSince(commitLatencies, calledAt)
       for (const { at } of chosen) Atomics.add(committed, at, 1)
@@ -182,33 +181,5 @@ export class SoakCallers {
       }
       if (!hasDropped) await sleep(10)
     }
-  }
-}
-
-/** Preregistered ids of one shard: a few, got again before they run out. */
-class ObjectIds {
-  readonly #store: AttachedMetastore
-  readonly #near: TopicPartition
-  readonly #spare: string[] = []
-  #coming: Promise<void> | undefined
-
-  constructor(store: AttachedMetastore, near: TopicPartition) {
-    this.#store = store
-    this.#near = near
-  }
-
-  async take(): Promise<string> {
-    for (;;) {
-      if (this.#spare.length < OBJECT_IDS_MIN) this.#coming ??= this.#fetch()
-      const id = this.#spare.pop()
-      if (id !== undefined) return id
-      await this.#coming
-    }
-  }
-
-  async #fetch(): Promise<void> {
-    const ids = await this.#store.preregisterObjects(this.#near, OBJECT_IDS_AT_ONCE)
-    for (const id of ids) this.#spare.push(id)
-    this.#coming = undefined
   }
 }

@@ -73,7 +73,6 @@ const HANDLERS: Handlers = {
   },
   flushedBytes: async () => (await opened().store.status()).storage.flushedBytes,
   fill: ask => opened().loads.fill(ask.kind, ask.rows),
-  preregister: ask => opened().loads.preregister(ask.commits, ask.isLone),
   load: ask => opened().loads.run(ask.kind, ask),
   prepareLookups: order => lookups().prepare(order),
   lookUp: order => lookups().run(order),
@@ -81,7 +80,7 @@ const HANDLERS: Handlers = {
   endWriting: ask => opened().writers.end(ask.since),
   beginFlow: async ask => {
     const { store, share } = opened()
-    opened().flow = await NodeFlow.begin(store, share, ask)
+    opened().flow = new NodeFlow(store, share, ask)
   },
   flush: () => opened().store.flush(),
   flowReport: async () => {

@@ -34,19 +34,13 @@ export class NodeFlow {
   #isEnding = false
   readonly #loops: Promise<unknown>
 
-  private constructor(store: Metastore, settings: FlowSettings, committer: Committer) {
+  /** The commits begin at once. */
+  constructor(store: Metastore, share: Share, settings: FlowSettings) {
     this.#store = store
     this.#settings = settings
-    this.#committer = committer
+    this.#committer = flowCommitter(store, settings.extents, share)
     this.#acknowledged = new Acknowledgements(settings.journalPath)
     this.#loops = Promise.all([this.#flow(), this.#watchLag()])
-  }
-
-  /** Resolves when it flows. */
-  static async begin(store: Metastore, share: Share, settings: FlowSettings): Promise<NodeFlow> {
-    const committer = flowCommitter(store, settings.extents, share)
-    await committer.preregister(settings.idsAtOnce)
-    return new NodeFlow(store, settings, committer)
   }
 
   /** @throws what a call has failed with */
@@ -74,7 +68,7 @@ export class NodeFlow {
   }
 
   async #flow(): Promise<void> {
-    const { ratePerSecond, inFlight, idsAtOnce } = this.#settings
+    const { ratePerSecond, inFlight } = this.#settings
     const underWay = new Set<Promise<void>>()
     while (!this.#isOver) {
       const elapsedMs = performance.now() - this.#startedAt
@@ -82,19 +76,10 @@ export class NodeFlow {
       while (this.#begun < due && underWay.size < inFlight && !this.#isOver) {
         const call = this.#commit(this.#begun++).finally(() => underWay.delete(call))
         underWay.add(call)
-        if (this.#begun % idsAtOnce === 0) await this.#preregister()
       }
       await sleep(TICK_MS)
     }
     await Promise.all(underWay)
-  }
-
-  async #preregister(): Promise<void> {
-    try {
-      await this.#committer.preregister(this.#settings.idsAtOnce)
-    } catch (error) {
-      this.#failure ??= error
-    }
   }
 
   async #commit(call: number): Promise<void> {

@@ -66,13 +66,8 @@ export class NodeLoads {
   async #fillExtents(rows: number): Promise<void> {
     const least = this.#extents.groups.length
     const commits = Math.max(least, Math.ceil(rows / this.#share.of / EXTENTS_A_COMMIT))
-    await this.#extents.preregister(commits)
     const answers = new Answers()
     await callInFlight(commits, FILL_IN_FLIGHT, i => this.#extents.commit(i, answers))
-  }
-
-  async preregister(commits: number, isLone = false): Promise<void> {
-    await (isLone ? this.#commits.preregisterIn(0, commits) : this.#commits.preregister(commits))
   }
 
   run(kind: LoadKind, load: Load): Promise<LoadReport> {

@@ -24,8 +24,6 @@ export interface NodeRequests {
   flushedBytes: { ask: undefined; answer: number }
   /** This node's share of so many rows, as records or as extents: for `gets` or `lookups`. */
   fill: { ask: { kind: 'records' | 'extents'; rows: number }; answer: unknown }
-  /** Before a load of commits, outside of its clock. */
-  preregister: { ask: { commits: number; isLone?: boolean }; answer: unknown }
   load: { ask: { kind: LoadKind } & Load; answer: LoadReport }
   /** Before each round of the suite `cluster`, outside of its clock. */
   prepareLookups: { ask: LookupOrder; answer: unknown }
@@ -55,8 +53,6 @@ export interface FlowSettings {
   /** Of this node; null: as fast as it goes. */
   ratePerSecond: number | null
   inFlight: number
-  /** Object ids are preregistered for so many commits at a time. */
-  idsAtOnce: number
   /** Where it is kept what was acknowledged (acknowledgements.ts). */
   journalPath: string
 }

@@ -41,7 +41,6 @@ async function roundOf(name: string, operations: number): Promise<ProgramRound> 
   const loop = loops.get(name) ?? TIMED_CALLS[name].loopOf(scene)
   loops.set(name, loop)
   const answers = new Answers()
-  await loop.prepare?.(operations)
   const elapsedMs = await msOf(async () => await loop.run(operations, answers))
   return { operations, elapsedMs, checked: answers.checked, hash: answers.hash }
 }

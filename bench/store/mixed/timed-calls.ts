@@ -27,8 +27,6 @@ export interface Scene {
 }
 
 export interface Loop {
-  /** Before the clock. */
-  prepare?(count: number): Promise<void>
   /** Makes `count` operations, a multiple of 64 and at most one for each query. */
   run(count: number, answers: Answers): Promise<void> | void
 }
@@ -97,7 +95,6 @@ function columnLookups({ store, queries }: Scene): Loop {
 function commits({ store, partitionsPerShard }: Scene): Loop {
   const committer = new Committer(store, COMMIT_PARTITIONS, COMMIT_PARTITIONS, partitionsPerShard)
   return {
-    prepare: count => committer.preregister(count),
     async run(count, answers) {
       await callInFlight(count, COMMITS_IN_FLIGHT, i => committer.commit(i, answers))
     },

@@ -1,13 +1,13 @@
 /** Commits of one object each, with an extent for every partition of a group of one shard. */
 import type { Metastore, TopicPartition } from '../../../src/index.ts'
 import type { Answers } from '../../harness/answers.ts'
+import { ObjectIds } from '../../harness/object-ids.ts'
 import { partitionsByShard } from './stores.ts'
 
 export const EXTENT_OFFSETS = 100
 const EXTENT_BYTES = 4096
 /** Real timestamps are too large for V8's small integers, and take six bytes of a row. */
 const FIRST_TIMESTAMP = 1.7e12
-const PREREGISTER_MAX = 10_000
 
 /** Partitions of one shard that are committed to together. */
 export interface Group {
@@ -20,7 +20,9 @@ export interface Group {
 export class Committer {
   readonly groups: Group[]
   readonly #metastore: Metastore
-  readonly #spareIds: string[][]
+  readonly #ids: ObjectIds
+  /** By shard. */
+  readonly #inFlight: number[]
 
   /**
    * Groups of at most `groupSize`; one after the other they are of different shards.
@@ -34,7 +36,8 @@ export class Committer {
   ) {
     this.#metastore = metastore
     const shards = partitionsByShard(partitionsPerShard, skipped)
-    this.#spareIds = shards.map(() => [])
+    this.#ids = new ObjectIds(metastore)
+    this.#inFlight = shards.map(() => 0)
     this.groups = []
     for (let from = 0; from < partitionsPerShard; from += groupSize) {
       for (const [shard, partitions] of shards.entries()) {
@@ -44,27 +47,10 @@ export class Committer {
     }
   }
 
-  /** Gets the object ids for `count` commits from now. */
-  async preregister(count: number): Promise<void> {
-    const wanted = Math.ceil(count / this.#spareIds.length) + this.groups.length
-    for (const shard of this.#spareIds.keys()) await this.preregisterIn(shard, wanted)
-  }
-
-  /** Gets the object ids for `count` commits to one shard. */
-  async preregisterIn(shard: number, count: number): Promise<void> {
-    const spare = this.#spareIds[shard]
-    const near = this.groups[shard].partitions[0]
-    while (spare.length < count) {
-      const missing = Math.min(PREREGISTER_MAX, count - spare.length)
-      spare.push(...(await this.#metastore.preregisterObjects(near, missing)))
-    }
-  }
-
-  /** The i-th commit of a run; calls are to be made in order, and need not wait for one another. */
+  /** The i-th commit of a run, with its id. Calls need not wait for one another. */
   async commit(i: number, answers: Answers): Promise<void> {
     const { shard, partitions, objectIds } = this.groups[i % this.groups.length]
-    const objectId = this.#spareIds[shard].pop()
-    if (objectId === undefined) throw new Error('there are too few preregistered objects')
+    const objectId = await this.#ids.take(partitions[0], ++this.#inFlight[shard])
     const baseOffset = objectIds.length * EXTENT_OFFSETS
     objectIds.push(objectId)
     const lastOffset = baseOffset + EXTENT_OFFSETS - 1
@@ -83,6 +69,7 @@ export class Committer {
       objects: [{ objectId, footerPosition, sizeBytes: footerPosition + 64, extents }],
       terms: partitions.map(topicPartition => ({ topicPartition, terms })),
     })
+    this.#inFlight[shard]--
     answers.expect(correctedNextOffsets.length, 0)
   }
 

@@ -256,7 +256,6 @@ async function fill(folder: string, context: Sizes): Promise<Group[]> {
   const extents = Math.ceil(context.rows / SHARDS / partitionsPerShard)
   const committer = new Committer(store, partitionsPerShard, GROUP_PARTITIONS)
   const commits = committer.groups.length * extents
-  await committer.preregister(commits)
   await callInFlight(commits, FILL_IN_FLIGHT, i => committer.commit(i, new Answers()))
   return committer.groups
 }

@@ -33,8 +33,6 @@ const IN_FLIGHT = [64, 1024] as const
  * rows at half the rate.
  */
 const READ_ROWS_MAX = 10_000
-/** For a round at the highest rate that a node may have; what is left over is for the next one. */
-const COMMITS_A_SECOND_MAX = 10_000
 /** Rounds before the first: V8 needs some thousand commits to compile their way. */
 const LONE_WARM_UPS = 4
 const ETCD_CHECKED_ROWS = 200
@@ -97,7 +95,6 @@ class ClusterCases {
   loneCommits(): Case {
     const cluster = this.#cluster
     const load = { kind: 'lone commits', durationMs: this.#durationMs / 2, inFlight: 1 } as const
-    const ids = { commits: (COMMITS_A_SECOND_MAX * load.durationMs) / 1000, isLone: true }
     let leader: number
     return {
       ...{ workload: 'cluster-commit', variant: 'addObjects, 10 extents, lone', unit: 'commits' },
@@ -105,10 +102,8 @@ class ClusterCases {
       prepare: async round => {
         leader = (await cluster.spreadLeaders())[0]
         for (let i = 0; i < (round === 0 ? LONE_WARM_UPS : 0); i++) {
-          await cluster.ask(leader, 'preregister', ids)
           await cluster.ask(leader, 'load', load)
         }
-        await cluster.ask(leader, 'preregister', ids)
         await cluster.settled()
       },
       run: () =>
@@ -172,11 +167,6 @@ class ClusterCases {
       variant: `${call}, ${inFlight} in flight`,
       unit: kind,
       ...(kind === 'puts' && { operationBytes: ROW_BYTES }),
-      prepare: async () => {
-        if (kind !== 'commits') return
-        const commits = Math.ceil((COMMITS_A_SECOND_MAX * this.#durationMs) / 1000) + inFlight
-        await this.#cluster.askAll('preregister', { commits })
-      },
       run: () => counted(run, () => this.#counts()),
     }
   }

@@ -10,11 +10,12 @@ import { Answers } from '../../harness/answers.ts'
 import { CPU_US, counted } from '../../harness/counts.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
 import { type Case, LIMIT, type Round } from '../../harness/measure.ts'
+import { RESERVE_MIN } from '../../harness/object-ids.ts'
 import type { Target } from '../../harness/targets.ts'
 import { type BenchContext, sized } from '../context.ts'
 import { Committer } from '../support/committer.ts'
 import { BareLog } from '../support/limits.ts'
-import { openStore } from '../support/stores.ts'
+import { openStore, SHARDS } from '../support/stores.ts'
 import {
   COMMIT_BYTES,
   EXTENTS_A_COMMIT,
@@ -31,6 +32,8 @@ const TARGETS: Readonly<Record<number, Target[]>> = {
   100: [{ beside: 'better-sqlite3', must: 0.8, aim: 1.1 }],
 }
 const ROUND_SECONDS = 2
+/** Each shard refills its ids once in so many commits. A shorter round might pay for none. */
+const REFILL_COMMITS = (SHARDS * RESERVE_MIN) / 2
 /** Commits before the first round: at these rates V8 would compile during all rounds. */
 const WARM_UP_COMMITS = 5000
 const COMMON = { workload: 'commit-cpu', unit: 'commits' } as const
@@ -42,7 +45,7 @@ export async function runCommitCpu(context: BenchContext): Promise<void> {
   const peers = await openPeers(context)
   await warmUp(committer, peers, sized(context, WARM_UP_COMMITS, 2))
   for (const rate of RATES_PER_SECOND) {
-    const count = sized(context, rate * ROUND_SECONDS, 5)
+    const count = sized(context, Math.max(rate * ROUND_SECONDS, REFILL_COMMITS), 5)
     await context.measure(
       ownCase(committer, count, rate),
       ...peers.map(
@@ -59,7 +62,6 @@ export async function runCommitCpu(context: BenchContext): Promise<void> {
 }
 
 async function warmUp(committer: Committer, peers: readonly Peer[], count: number): Promise<void> {
-  await committer.preregister(count)
   await callInFlight(count, 1, i => committer.commit(i, new Answers()))
   for (const peer of peers) {
     for (let i = 0; i < count; i++) await peer.store.putBatch(rowsOfCommit(peer.committed++))
@@ -71,7 +73,6 @@ function ownCase(committer: Committer, count: number, rate: number): Case {
     ...COMMON,
     variant: `per CPU second, at ${rate} a second, fsync`,
     targets: TARGETS[rate],
-    prepare: () => committer.preregister(count),
     run: async answers => {
       const round = await callEvenly(count, rate, i => committer.commit(i, answers))
       await committer.checkOffsets(answers)

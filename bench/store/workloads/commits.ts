@@ -92,7 +92,6 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
       prepare: async round => {
         // Else V8 would compile during the first of the shorter rounds.
         const warmUp = round === 0 && share > 1 ? count * share : 0
-        await committer.preregister(warmUp + count + watched)
         await callInFlight(warmUp, inFlight, i => committer.commit(i, new Answers()))
       },
       run: async answers => {

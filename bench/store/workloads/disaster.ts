@@ -21,8 +21,6 @@ import { type BenchContext, sized } from '../context.ts'
 import { EXTENT_OFFSETS } from '../support/committer.ts'
 
 const IN_FLIGHT = 1024
-/** A node's expected rate where it makes as many commits as possible. */
-const FULL_RATE_PER_SECOND = 10_000
 const MEMTABLE_BYTES_MAX: number = 32 * 1024 * 1024
 const OF_BOUND = 'of interval and lag, most'
 const LOOK_MS = 5
@@ -103,14 +101,11 @@ async function flowAndKill(
 
   await using cluster = await BenchCluster.start(context, folder, options, nodes)
   const ratePerSecond = disaster.ratePerSecond === null ? null : disaster.ratePerSecond / nodes
-  // The flow lasts three intervals and a mark. It pauses for more ids if it uses these up.
-  const seconds = (intervalMs * 4 + 2000) / 1000
-  const idsAtOnce = sized(context, Math.ceil((ratePerSecond ?? FULL_RATE_PER_SECOND) * seconds), 50)
   const inFlight = Math.floor(sized(context, IN_FLIGHT, 64) / nodes)
   await Promise.all(
     cluster.nodeIds.map((nodeId, index) => {
       const journalPath = journalOf(folder, index)
-      const flow = { extents, ratePerSecond, inFlight, idsAtOnce, journalPath }
+      const flow = { extents, ratePerSecond, inFlight, journalPath }
       return cluster.ask(nodeId, 'beginFlow', flow)
     }),
   )

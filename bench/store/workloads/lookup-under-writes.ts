@@ -13,7 +13,6 @@ import { LookupExtents } from '../support/lookup-extents.ts'
 
 const LOOKUPS_A_TURN = 64
 const WRITERS = 64
-const COMMITS_MAX = 200_000
 const PARTITIONS_PER_SHARD = 100
 const EXTENTS_A_COMMIT = 10
 
@@ -39,7 +38,6 @@ export async function runLookupUnderWrites(context: BenchContext): Promise<void>
     ...common,
     variant: `${WRITERS} callers commit`,
     prepare: async () => {
-      await committer.preregister(sized(context, COMMITS_MAX, 10_000))
       isWriting = true
       writers = Promise.all(Array.from({ length: WRITERS }, write))
     },

@@ -104,7 +104,7 @@ function parseSkew(text: string): number {
   throw new InvalidArgumentError(`use a number from 0 to ${SKEW_MAX}, such as 0.99`)
 }
 
-/** Unlike other durations it keeps fractions. A number alone is milliseconds, as ping prints them. */
+/** Unlike other durations it keeps fractions. A number alone is milliseconds, as in ping. */
 function parseRtt(text: string): number {
   const [, amount, unit = 'ms'] = /^(\d+|\d*\.\d+) ?(us|µs|ms|s)?$/.exec(text.toLowerCase()) ?? []
   if (amount === undefined) {

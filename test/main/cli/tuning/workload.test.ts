@@ -89,3 +89,14 @@ test('each partition has one thread, on the node that leads its shard', () => {
     [...Array(300).keys()],
   )
 })
+
+test('each commit takes its id from a reserve that covers the commits in flight', async t => {
+  const own = { ...options, dataDir: `${dataDir}/ids`, objectStore: 'memory:ids', shards: 1 }
+  await using single = await Metastore.open(own)
+  const { mock } = t.mock.method(single, 'objectBuilder')
+  const commits = new Workload(single, 10)
+  await Promise.all(Array.from({ length: 80 }, () => commits.commit()))
+  await commits.commit()
+  const reserves = mock.calls.map(call => call.arguments[0]?.reserve)
+  assert.deepEqual(reserves.slice(79), [160, 100])
+})
