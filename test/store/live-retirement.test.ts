@@ -14,6 +14,7 @@ import {
   tablePrefix,
 } from '../../src/codec/bucket/bucket-layout.ts'
 import { decodeCluster } from '../../src/codec/bucket/cluster-file.ts'
+import { decodeRetired } from '../../src/codec/bucket/retired-file.ts'
 import { clock } from '../../src/shared/clock.ts'
 import { until } from '../support/until.ts'
 import { append, drill, expectWhole, HOUR_MS, keepYoung } from './retirement-drill.ts'
@@ -44,10 +45,8 @@ test('a cluster that writes after retire() loses nothing, and both clusters say 
 
   bucketClock.aheadMs = 25 * HOUR_MS
   await copy.collectGarbage()
-  assert.deepEqual(
-    (await bucket.storedKeys()).filter(key => /retired|withdrawn/.test(key)),
-    [],
-  )
+  const [key] = await bucket.storedKeys('cluster/retired-')
+  assert.ok(decodeRetired((await bucket.inner.get(key)) as Uint8Array, key).isSpent)
   await source.close()
   await expectWhole(bucket, await openSource(), 3)
 })

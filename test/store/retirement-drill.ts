@@ -43,6 +43,8 @@ export async function drill(t: TestContext, garbageDelayMs: number = HOUR_MS): P
   const optionsOf = (name: string): MetastoreOptions => ({
     ...{ dataDir: join(directory, name), objectStore: bucket, shards: 1, workers: 1 },
     ...{ durability: 'os', garbageDelayMs, garbageIntervalMs: null, tailIntervalMs: null },
+    // A hedged request would pass a rule that holds only one call.
+    repeatSlowRequests: false,
     logger: { ...SILENT, error: (_, text) => void errors.push(`${name}: ${text}`) },
   })
   const open = async (name: string, more: Partial<MetastoreOptions> = {}): Promise<Metastore> =>

@@ -6,6 +6,7 @@
  *   cluster/{clusterId}/node/{nodeId}.json
  *   cluster/{clusterId}/checkpoint/{name}.json
  *   cluster/probe-{owner}-{uuid}-{a|b}
+ *   cluster/probe-deleting-{clusterId}-{checkpoint}~{epoch}-{createdAt}
  *   cluster/retired-{shard}.json
  *   shard/{shard}/manifest/{epoch}-{version}
  *   shard/{shard}/committed
@@ -148,6 +149,11 @@ export function checkpointKey(clusterId: string, name: string): string {
 
 export function checkpointPrefix(clusterId: string): string {
   return `${CLUSTER_PREFIX}${clusterId}/checkpoint/`
+}
+
+/** Of the scratch objects that reserve a name (workers/io/garbage/expired-checkpoints.ts). */
+export function checkpointFencePrefix(clusterId: string, name: string): string {
+  return `${PROBE_PREFIX}deleting-${clusterId}-${name}~`
 }
 
 /** The name in a key of checkpointKey(); undefined for other keys. */

@@ -12,8 +12,10 @@ import { isManifestName } from './committed-pointer.ts'
 import type { ManifestName } from './manifest.ts'
 
 export interface LeaseFile extends Writer {
-  /** UUID. */
+  /** UUID. It names the file, and changes when the replica restarts or the lease has lapsed. */
   readerId: string
+  /** The replica's first `readerId`, if that is another one. Reports name the replica by it. */
+  replicaId?: string
   /** UUID. */
   shard: string
   /** Milliseconds since the epoch, by the replica's clock. */
@@ -24,6 +26,7 @@ export interface LeaseFile extends Writer {
 
 const FILE = jsonFile<LeaseFile>('waymark-lease', {
   readerId: isUuid,
+  replicaId: value => value === undefined || isUuid(value),
   shard: isUuid,
   expiresAt: isCount,
   manifest: orNull(isManifestName),

@@ -21,6 +21,8 @@ export interface RetiredFile {
   isByOperator?: boolean
   /** The retirement can no longer be cancelled. Releases before 0.7.0 do not record that. */
   isFinal?: boolean
+  /** The cluster has outlived this retirement. The note and its copies count as absent. */
+  isSpent?: boolean
 }
 
 const FILE = jsonFile<RetiredFile>('waymark-retired', {
@@ -31,6 +33,7 @@ const FILE = jsonFile<RetiredFile>('waymark-retired', {
   cancelledAt: value => value === undefined || isCount(value),
   isByOperator: value => value === undefined || typeof value === 'boolean',
   isFinal: value => value === undefined || typeof value === 'boolean',
+  isSpent: value => value === undefined || typeof value === 'boolean',
 })
 export const encodeRetired: JsonFile<RetiredFile>['encode'] = FILE.encode
 export const decodeRetired: JsonFile<RetiredFile>['decode'] = FILE.decode

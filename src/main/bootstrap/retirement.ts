@@ -18,6 +18,8 @@
  *     so it can be repeated, and any number of nodes may cancel at once.
  *  5. Opening a dataDir begins no cancellation: its files cannot show that the node still ran
  *     when it was retired (retirement-guard.ts).
+ *  6. No collector deletes the note or the copies of an active cluster, because the next retire()
+ *     writes the same keys. It marks the note as spent after a day, and those copies never return.
  */
 import {
   CLUSTER_PREFIX,
@@ -50,9 +52,12 @@ export async function retire(
   family: string[],
 ): Promise<void> {
   const keys = await io.run({ type: 'keys', prefix: folderOf(clusterId) })
+  // A concurrent call was quicker, and its copies would look stale to this one.
+  if (!keys.includes(clusterKey(clusterId))) return
   const { checkpoints, claims } = membersAmong(keys, clusterId)
   const steps = [[clusterKey(clusterId)], checkpoints, claims]
   if (shards !== undefined) {
+    await removeStaleCopies(io, { clusterId, shards }, steps.flat())
     const note = { shards, clusterIds: [clusterId], family, retiredAt: clock.wallMs() }
     await io.run({ type: 'overwrite', key: retiredKey(shards[0]), bytes: encodeRetired(note) })
     await keepCopies(io, { clusterId, shards }, steps.flat())
@@ -64,9 +69,10 @@ export async function retire(
   if (note?.cancelledAt !== undefined) await cancelRetirement(io, { clusterId, shards }, 'node')
 }
 
-/** The note of the cluster's retirement, also of a cancelled one; null if there is none. */
-export function readRetirement(io: IoRunner, { shards }: Named): Promise<RetiredFile | null> {
-  return readObject(bucketOf(io), RETIRED_OBJECT, retiredKey(shards[0]))
+/** The note of the cluster's retirement, also of a cancelled one; null if it is absent or spent. */
+export async function readRetirement(io: IoRunner, { shards }: Named): Promise<RetiredFile | null> {
+  const note = await readObject(bucketOf(io), RETIRED_OBJECT, retiredKey(shards[0]))
+  return note?.isSpent ? null : note
 }
 
 /** The copy that retire() has made of the file at `key`. */
@@ -83,11 +89,14 @@ export async function obstacleTo(
   cluster: Named,
   note: RetiredFile,
 ): Promise<Obstacle | undefined> {
+  if (note.isSpent) return 'not retired'
   const key = clusterKey(cluster.clusterId)
   const present = await readObject(bucketOf(io), CLUSTER_OBJECT, key)
   if (present !== null && present.shards[0] !== cluster.shards[0]) return 'id taken'
   if (note.isFinal) return 'final'
-  if ((await readWithdrawn(io, cluster, key)) !== null) return undefined
+  // The writer of a note without a time makes no copies, so any are of an earlier retirement.
+  const hasCopies = note.retiredAt !== undefined && (await readWithdrawn(io, cluster, key)) !== null
+  if (hasCopies) return undefined
   // Release 0.5.0 makes no copies, and 0.6.0 deletes them without marking the note.
   return present === null ? 'final' : 'not retired'
 }
@@ -135,11 +144,18 @@ async function markCancelled(
   }
 }
 
-async function keepCopies(io: IoRunner, cluster: Named, keys: readonly string[]): Promise<void> {
-  // A retirement that was cancelled has left its copies.
+/** Deletes the copies of an earlier retirement whose originals are no longer among `keys`. */
+async function removeStaleCopies(
+  io: IoRunner,
+  cluster: Named,
+  keys: readonly string[],
+): Promise<void> {
   const stale = (await withdrawnKeys(io, cluster)).filter(key => !keys.includes(key))
   if (stale.length > 0)
     await io.run({ type: 'remove', keys: stale.map(key => copyKey(cluster, key)) })
+}
+
+async function keepCopies(io: IoRunner, cluster: Named, keys: readonly string[]): Promise<void> {
   for (const key of keys) {
     const bytes = await readJsonBytes(bucketOf(io), key)
     if (bytes !== null) await io.run({ type: 'overwrite', key: copyKey(cluster, key), bytes })

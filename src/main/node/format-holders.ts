@@ -36,7 +36,7 @@ export async function holdingReplicas(
     for (const key of await bucket.keys(leasePrefix(shard))) {
       const lease = key.endsWith('.json') ? await readObject(bucket, LEASE_OBJECT, key) : null
       if (lease === null || lease.expiresAt < clock.wallMs()) continue
-      const holder = holderOf(`read replica ${lease.readerId}`, lease)
+      const holder = holderOf(`read replica ${lease.replicaId ?? lease.readerId}`, lease)
       // The leases of a restarted replica may differ, and the lowest must count.
       if (holder !== undefined) holders.set(`${holder.name} ${holder.dataFormatMax}`, holder)
     }

@@ -42,6 +42,8 @@ export interface WatchContext {
 }
 
 export class KeeperWatch {
+  /** As the last round has found them. They make no round due while they are unchanged. */
+  spentNotes: readonly Keeper[] = []
   readonly #context: WatchContext
   readonly #isFirst: boolean
   #keepers: readonly Keeper[] = []
@@ -78,7 +80,7 @@ export class KeeperWatch {
     const { io, clusterListing } = this.#context
     if (this.#looksForRemains) {
       const listed = await clusterListing.get(this.#setAt)
-      if (hasRemains(listed) || listed.some(isProbe)) return true
+      if (hasRemains(listed, this.spentNotes) || listed.some(isProbe)) return true
       this.#lookedAt = clock.monotonicMs()
     }
     const keepers = this.#keepers

@@ -2,6 +2,7 @@
 import { type BucketReader, readWithin } from '../../shared/bucket/bucket-reads.ts'
 import { deleteAll, deleteKeys, type Undeleted } from '../../shared/bucket/delete-keys.ts'
 import type { CallOptions, ObjectPage, ObjectStore } from '../../shared/bucket/object-store.ts'
+import { overwriteObject } from '../../shared/bucket/overwrite.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 
 export type BucketObject = ObjectPage['objects'][number]
@@ -26,6 +27,11 @@ export class BucketAccess implements BucketReader {
   /** Puts a small object, whether or not there is one. */
   async put(key: string, bytes: Uint8Array): Promise<void> {
     await this.#retry(call => this.#bucket.put(key, bytes, call))
+  }
+
+  /** As put(), but it also works where a policy rejects puts without a condition. */
+  async overwrite(key: string, bytes: Uint8Array): Promise<void> {
+    await overwriteObject(this.#bucket, key, bytes, { deadlineMs: this.#deadlineMs })
   }
 
   /** For replace(); undefined when there is no such object. */
@@ -62,6 +68,16 @@ export class BucketAccess implements BucketReader {
   /** @throws why an object stays, after it has deleted all that it can */
   delete(keys: readonly string[]): Promise<void> {
     return deleteAll(this.#bucket, keys, { deadlineMs: this.#deadlineMs })
+  }
+
+  /** Deletes one object. @returns the number of attempts; all but the last may still arrive */
+  async deleteCounting(key: string): Promise<number> {
+    let attempts = 0
+    await this.#retry(call => {
+      attempts++
+      return this.#bucket.delete([key], call)
+    })
+    return attempts
   }
 
   /** @returns the objects that stay; null when all are gone */

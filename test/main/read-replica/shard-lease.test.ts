@@ -106,6 +106,24 @@ test('a renewal names the same manifest again, once a third of the time has pass
   assert.deepEqual((await of.found())?.manifest, manifest(1))
 })
 
+test('a lease that lapses before its renewal arrives survives the delete of a collector', async () => {
+  const of = new Lease()
+  await of.lease.ensure(manifest(1))
+  of.nowMs += LEASE_MS - 1
+  of.bucket.plan = () => {
+    of.nowMs++
+    return null
+  }
+  await of.lease.renew()
+  await of.bucket.delete([KEY])
+  const { objects } = await of.bucket.list(leasePrefix(SHARD))
+  assert.equal(objects.length, 1)
+  const found = decodeLease((await of.bucket.get(objects[0].key)) ?? NOTHING, 'the lease')
+  assert.deepEqual([found.replicaId, found.manifest], [READER, manifest(1)])
+  await of.lease.release()
+  assert.deepEqual((await of.bucket.list(leasePrefix(SHARD))).objects, [])
+})
+
 test('when it cannot be written the manifest must not be used', async () => {
   const of = new Lease()
   of.bucket.plan = () => 'errorBefore'

@@ -24,6 +24,7 @@ test('histories in which everything happens at once', async () => {
       restarts: 1,
       rejectedOpens: 0.5,
       rehearsed: 0.05,
+      retiredAgain: 0.25,
     },
     run: simulateGarbage,
   })

@@ -45,6 +45,10 @@ export class SimCluster {
     return this.#world.store.keys.has(clusterKey(this.shard.clusterId))
   }
 
+  get wasRetired(): boolean {
+    return this.#note !== undefined
+  }
+
   get isCancelling(): boolean {
     return this.#checks > 0 && this.#note?.cancelledAt !== undefined
   }
@@ -53,6 +57,7 @@ export class SimCluster {
   noted(note: RetiredFile): void {
     const { now } = this.#world
     assert.ok(!this.shard.isFinal, 'a final note was replaced')
+    assert.ok(!note.isSpent || this.isActive, 'the note of a retired cluster was marked as spent')
     if (note.isFinal) {
       assert.ok(now >= this.#notedAt + this.#delays.delayMs, 'final within the delay')
       assert.ok(!this.isActive, 'the retirement of an active cluster became final')

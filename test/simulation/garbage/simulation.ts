@@ -15,6 +15,7 @@ import {
   retiredKey,
   tableKey,
   tailOfKey,
+  withdrawnPrefix,
 } from '../../../src/codec/bucket/bucket-layout.ts'
 import { encodeCluster } from '../../../src/codec/bucket/cluster-file.ts'
 import { clock, type Timer } from '../../../src/shared/clock.ts'
@@ -50,6 +51,8 @@ export interface GarbageOutcome {
   rejectedOpens: number
   /** Runs that ended with overlapping rehearsals. */
   rehearsed: number
+  /** Retirements of a cluster days after it came back from another one. */
+  retiredAgain: number
   /** Requests to delete that named something. */
   deleted: number
 }
@@ -81,6 +84,7 @@ class GarbageSimulation {
     restarts: 0,
     rejectedOpens: 0,
     rehearsed: 0,
+    retiredAgain: 0,
     deleted: 0,
   }
   readonly #restored = new Set<SimShard>()
@@ -284,6 +288,7 @@ class GarbageSimulation {
     for (const shard of this.#shards) shard.leader?.begin('ship')
     await this.#drain()
     await this.#collectAll(3, DAY_MS)
+    await this.#retireAgain()
     if (this.#shards.length === 1) {
       this.#expectNoGarbage(left.shard)
       await this.#outlive(left)
@@ -319,6 +324,18 @@ class GarbageSimulation {
       shard.leader?.begin('flush')
       await this.#drain()
     }
+  }
+
+  /** The collectors have dealt with the old notes by now, and a new one must survive that. */
+  async #retireAgain(): Promise<void> {
+    await this.#forEach(async cluster => {
+      if (!cluster.isActive || !cluster.wasRetired) return
+      await cluster.close()
+      await cluster.retire(this.#root)
+      await cluster.cancel()
+      await cluster.open()
+      this.#outcome.retiredAgain++
+    })
   }
 
   /** A copy is retired when only it keeps old garbage, which random actions rarely bring about. */
@@ -388,6 +405,8 @@ class GarbageSimulation {
       for (const table of other?.tables ?? []) expected.add(tableKey(table))
     }
     for (const key of this.#world.store.keys) {
+      // These stay after a cancelled retirement.
+      if (key === retiredKey(uuid) || key.startsWith(withdrawnPrefix(uuid))) continue
       const isOwn = key.includes(uuid) || key.includes(`${shard.clusterId}/check`)
       const tail = tailOfKey(key)
       const isNeeded = tail !== undefined && tail.last > (committed?.lastSequence ?? 0)

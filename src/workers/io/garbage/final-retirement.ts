@@ -1,5 +1,6 @@
 /**
- * Makes a retirement final when its delay is over (main/bootstrap/retirement.ts has the states).
+ * Ends a retirement: it becomes final when its delay is over, or spent when its cluster has
+ * outlived it (main/bootstrap/retirement.ts has the states).
  * The leader's clock only says when to try. The bucket's clock decides.
  */
 import { leasePrefix, shardPrefix } from '../../../codec/bucket/bucket-layout.ts'
@@ -8,7 +9,7 @@ import { encodeRetired, type RetiredFile } from '../../../codec/bucket/retired-f
 import { readObject } from '../../../shared/bucket/bucket-reads.ts'
 import type { GarbageCollection } from '../../../shared/bucket/garbage-tasks.ts'
 import type { BucketAccess } from '../bucket-access.ts'
-import { listWithTime } from './bucket-ages.ts'
+import { listWithTime, olderThan } from './bucket-ages.ts'
 import type { Found } from './decide.ts'
 import { readClusters } from './surroundings.ts'
 
@@ -54,4 +55,18 @@ export async function makeFinal(bucket: BucketAccess, key: string, rules: Rules)
   if (content.shards.some(shard => active.includes(shard))) return false
   await bucket.replace(key, version, encodeRetired({ ...content, isFinal: true }))
   return (await readObject(bucket, RETIRED_OBJECT, key))?.isFinal === true
+}
+
+/** Marks the old note of an active cluster. As above, the put fails after a new retire(). */
+export async function markSpent(bucket: BucketAccess, key: string, shard: string): Promise<void> {
+  const seen = await bucket.versionOf(key)
+  const content = await readObject(bucket, RETIRED_OBJECT, key)
+  if (seen === undefined || content === null) return
+  const listing = await listWithTime(bucket, shard)
+  if (!olderThan(listing, CANCELLATION_MS).some(one => one.key === key)) return
+  const active = (await readClusters(bucket, listing)).flatMap(one => one.content.shards)
+  // Without `cancelledAt`, older releases neither report the cancellation again nor complete it.
+  const { shards, clusterIds, family } = content
+  if (!shards.some(one => active.includes(one))) return
+  await bucket.replace(key, seen, encodeRetired({ shards, clusterIds, family, isSpent: true }))
 }

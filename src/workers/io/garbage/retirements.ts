@@ -8,6 +8,7 @@
  * only origins and tables before its cluster.json.
  */
 import {
+  CLUSTER_PREFIX,
   isRetiredKey,
   manifestOfKey,
   retiredKey,
@@ -29,7 +30,7 @@ import type { Found } from './decide.ts'
 import { type RetiredShard, readRetiredShard } from './retired-shards.ts'
 import { readClusters, readListed } from './surroundings.ts'
 
-/** The notes in a listing of `cluster/` that are for the family of this shard 0. */
+/** The notes in a listing of `cluster/` that are for the family of this shard 0, and not spent. */
 export async function readNotes(
   bucket: BucketAccess,
   listed: readonly BucketObject[],
@@ -38,7 +39,9 @@ export async function readNotes(
   const lineage = lineageOf(await readOrigin(bucket, shard))
   const objects = listed.filter(({ key }) => isRetiredKey(key))
   const notes = await readListed(bucket, objects, RETIRED_OBJECT)
-  return notes.filter(({ content }) => content.family.some(one => lineage.includes(one)))
+  return notes.filter(
+    ({ content }) => !content.isSpent && content.family.some(one => lineage.includes(one)),
+  )
 }
 
 /** @param searched the ids that an earlier call has searched for: strangers cost only once */
@@ -69,6 +72,9 @@ export async function noteOrphans(
     if (hasRun || family.has(shard)) found.push(left)
   }
   const named = new Set(await living(bucket))
+  // A cluster that was retired during the search has a note, which must not be overwritten.
+  const newest = await readNotes(bucket, await bucket.list(CLUSTER_PREFIX), own.shards[0])
+  for (const shard of newest.flatMap(({ content }) => content.shards)) named.add(shard)
   const orphans = found.filter(({ shard }) => !named.has(shard))
   if (orphans.length === 0) return { searched: ids, noted: [] }
 
