@@ -49,7 +49,8 @@ async function removeFenced(
   { object: { key }, content }: Found<CheckpointFile>,
   epoch: number,
 ): Promise<boolean> {
-  const fence = `${checkpointFencePrefix(content.clusterId, content.name)}${epoch}-${content.createdAt}`
+  const { clusterId, name, createdAt } = content
+  const fence = `${checkpointFencePrefix(clusterId, name)}${epoch}-${createdAt}`
   await bucket.overwrite(fence, Uint8Array.of(0))
   const current = await readObject(bucket, CHECKPOINT_OBJECT, key)
   const isExpired = current?.expiresAt === content.expiresAt
