@@ -106,7 +106,8 @@ test('ten times the objects cost a collection no more blocks', async () => {
 })
 
 test('what waits at a restart is collected later, with a mark or a damaged one', async () => {
-  await using scene = await Scene.open(SMALL)
+  // The shard must stay large enough for a mark when a compaction drops the deleted rows.
+  await using scene = await Scene.open(SMALL + 2000)
   for (const [round, isDamaged] of [false, true].entries()) {
     await scene.store.preregisterObjects(TP, 300)
     await scene.store.flush()
