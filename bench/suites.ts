@@ -10,6 +10,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   store: ['reads, writes and failovers, beside lmdb, RocksDB, LevelDB, SQLite and etcd', () => import('./store/suite.ts')],
   lookups: ['lookups by offset beside lmdb, with small rows and without huge pages', () => import('./lookups/suite.ts')],
   cluster: ['the CPU time of lookups on three nodes, beside one node and lmdb', () => import('./cluster/suite.ts')],
+  network: ['round trips, thin links and silent faults on a kernel network, beside etcd', () => import('./network/suite.ts')],
   scale: ['stores of millions of extents, beside lmdb and RocksDB', () => import('./scale/suite.ts')],
   tables: ['the bytes of SSTables for an extent, in eight data sets', () => import('../broker/bench/tables/suite.ts')],
   cold: ['what a store far larger than its caches asks of the bucket', () => import('./cold/suite.ts')],

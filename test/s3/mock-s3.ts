@@ -107,6 +107,11 @@ export class MockS3 {
     return { bucket: 'bucket', prefix: '', options: this.options }
   }
 
+  /** By default the server closes a connection that has been idle for 5 s. */
+  keepIdleConnections(): void {
+    this.#server.keepAliveTimeout = 0
+  }
+
   count(wanted: Operation): number {
     return this.calls.filter(({ operation }) => operation === wanted).length
   }

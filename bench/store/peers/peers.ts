@@ -72,12 +72,12 @@ export function loadPeer(name: string, isLarge = false): Contender {
 }
 
 /** Whether etcd is there. The set-up says so too. */
-export function findEtcd(run: Run): boolean {
+export function findEtcd(run: Run, settings: string = ETCD_SETTINGS): boolean {
   const { stdout } = spawnSync(ETCD, ['--version'], { encoding: 'utf8' })
   const version = /etcd Version: (\S+)/.exec(stdout ?? '')?.[1]
   if (version === undefined)
     run.lacks(ETCD, 'it is not in the PATH. Install the package etcd-server, or a release of etcd.')
-  else run.uses({ name: ETCD, version, settings: ETCD_SETTINGS })
+  else run.uses({ name: ETCD, version, settings })
   return version !== undefined
 }
 
