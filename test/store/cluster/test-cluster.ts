@@ -19,6 +19,8 @@ interface ClusterSettings {
   cluster?: Partial<ClusterOptions>
   /** In the order of the ids. A node reads its own when it opens. */
   racks?: readonly string[]
+  /** In the order of the ids. Default: this release. */
+  releases?: readonly (typeof Metastore)[]
 }
 
 export class TestCluster implements AsyncDisposable {
@@ -69,7 +71,7 @@ export class TestCluster implements AsyncDisposable {
 
   async open(nodeId: number, options: Partial<MetastoreOptions> = {}): Promise<Metastore> {
     const host = '127.0.0.1'
-    const node = await Metastore.open({
+    const node = await (this.#settings.releases?.[nodeId - 1] ?? Metastore).open({
       dataDir: this.directoryOf(nodeId),
       objectStore: this.bucket,
       clusterId: this.#clusterId,
