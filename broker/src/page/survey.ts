@@ -48,6 +48,8 @@ export class Survey {
   readonly problems: string[] = []
   /** By topic id; empty in the first survey. */
   rates: ReadonlyMap<string, Traffic> = new Map()
+  /** The partitions, groups and committed offsets that the survey has read. */
+  reads = 0
 
   async readTopics(
     broker: BrokerContext,
@@ -65,6 +67,7 @@ export class Survey {
       this.led.set(leader, (this.led.get(leader) ?? 0) + 1)
       const sums = this.topics.get(topicId)
       if (sums === undefined) return
+      this.reads++
       try {
         const read = hasSizes
           ? await readPartition(broker, lags, topicId, partition)
@@ -90,7 +93,9 @@ export class Survey {
           return
         }
         const byTopic = new Map<string, number>()
-        for (const { topic, lag } of await lags.ofGroup(name)) {
+        const offsets = await lags.ofGroup(name)
+        this.reads += 1 + offsets.length
+        for (const { topic, lag } of offsets) {
           byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag)
         }
         this.groups.push({ name, state, isStored, members: memberCount, lags: byTopic })

@@ -10,8 +10,11 @@ import { sum } from './reads.ts'
 import { type Survey, surveyor } from './survey.ts'
 
 const KEPT_SECONDS = 900
-/** After a sample, the next one waits so many times as long as its survey took. */
-const PAUSE_FACTOR = 200
+/**
+ * The pause after a sample, for each read of its survey. The survey's duration is no measure of its
+ * cost, because it also has the waits for cores and for the network.
+ */
+const PAUSE_MS_PER_READ = 4
 const PAUSE_MS_MAX = 120_000
 /** A sample has the busiest topics, and as many of the groups with the most lag. */
 const SUBJECTS_MAX = 50
@@ -60,9 +63,9 @@ export class Trends {
   /** Does nothing during the pause after the last sample. @throws MetastoreError */
   async sample(): Promise<void> {
     if (clock.monotonicMs() < this.#dueAt) return
-    const { begunAt, rates, groups, topics } = await this.#survey()
+    const { begunAt, rates, groups, topics, reads } = await this.#survey()
     const now = clock.monotonicMs()
-    this.#dueAt = now + Math.min(PAUSE_MS_MAX, PAUSE_FACTOR * (now - begunAt))
+    this.#dueAt = now + Math.min(PAUSE_MS_MAX, PAUSE_MS_PER_READ * reads)
     // Rates need two surveys.
     if (rates.size === 0 && topics.size > 0) return
     const brokers = [...(await this.#broker.store.trafficOfMembers()).values()]
