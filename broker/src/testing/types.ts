@@ -35,7 +35,7 @@ export interface RecordsOptions extends WaitOptions {
 }
 
 /** A request must fit all the fields that are given. */
-interface FaultTarget {
+export interface FaultTarget {
   /** Default: all APIs. */
   api?: ApiName
   /** A topic that the request names. The fault acts on the whole request. */
@@ -49,7 +49,8 @@ interface FaultTarget {
   timeoutMs?: number
 }
 
-type FaultAction =
+/** The effect of a fault on a request. A fault has exactly one of these. */
+export type FaultAction =
   | {
       /** Answers with this error of Kafka, by its name or its code, and does nothing. */
       error: KafkaErrorName | number
@@ -69,6 +70,7 @@ type FaultAction =
       until: PromiseLike<unknown>
     }
 
+/** Selects requests, and says what happens to them. */
 export type FaultOptions = FaultTarget & FaultAction
 
 /** Reading `reached` or `done` begins a wait, which rejects after the fault's `timeoutMs`. */
