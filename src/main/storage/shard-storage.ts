@@ -109,10 +109,15 @@ export class ShardStorage {
    * @throws UNAVAILABLE when this node does not lead any more; the error of an attempt
    */
   async ship(): Promise<void> {
-    const { tail, committer } = this
     // A deposed leader that does not know it yet lacks the writes of its successor.
     const confirmed = this.#shard.owner.confirmLeading()
-    if (confirmed !== undefined) await committer.tenure.inEffect(await confirmed)
+    if (confirmed !== undefined) await this.committer.tenure.inEffect(await confirmed)
+    await this.shipVisible()
+  }
+
+  /** As ship(), for the writes that reads on this node see. */
+  async shipVisible(): Promise<void> {
+    const { tail, committer } = this
     const sequence = this.#shard.visibleSequence
     if (tail === undefined) {
       if (committer.announcedSequence < sequence) await this.flusher.flush()

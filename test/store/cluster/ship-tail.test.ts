@@ -76,6 +76,35 @@ test('a leader that is cut off confirms neither a shipment nor its term', async 
   await assert.rejects(late, { code: 'CONFLICT', message: /is led in term/ })
 })
 
+test("a stale shipment has this node's writes, and its leader needs no other member", {
+  timeout: 120_000,
+}, async () => {
+  await using cluster = await TestCluster.start(3, OPTIONS, { hasWires: true })
+  const [leader, follower] = [cluster.node(1), cluster.node(2)]
+  const { clusterId } = leader
+  const stale = { consistency: 'stale', timeoutMs: 50_000 } as const
+  await assert.rejects(leader.shipTail({ consistency: 'leader' as never }), /consistency/)
+  await leadBy(leader, 1)
+  await put(leader, 'followed')
+  await until(() => follower.records('k').get(TP, 'followed', stale))
+  await follower.shipTail(stale)
+  await using replica = await ReadReplica.open({ ...elsewhere(cluster), clusterId })
+  assert.ok(await replica.records('k').get(TP, 'followed'))
+
+  // On a busy machine, the isolated leader may step down before its shipment ends.
+  await until('an isolated leader has shipped', async () => {
+    cluster.network.heal()
+    await leadBy(leader, 1)
+    await put(leader, 'led')
+    cluster.network.cutOff(1)
+    const [{ status }] = await Promise.allSettled([leader.shipTail({ ...stale, timeoutMs: 3000 })])
+    return status === 'fulfilled'
+  })
+  await using restored = await Metastore.restore({ ...elsewhere(cluster), from: { clusterId } })
+  assert.ok(await restored.records('k').get(TP, 'led'))
+  cluster.network.heal()
+})
+
 test('an abrupt close answers no call under way, loses nothing, and frees port and lock', async () => {
   await using cluster = await TestCluster.start(3, OPTIONS)
   await leadBy(cluster.node(1), 1)
