@@ -22,6 +22,7 @@ import { unknownMember } from './refusals.ts'
 import {
   groupKey,
   groupRow,
+  holdKeys,
   type OffsetPlace,
   offsetKeys,
   offsetKeysIn,
@@ -66,18 +67,49 @@ export async function readOffsets(
   wanted: WantedOffsets,
   ownTerm: () => number | undefined,
 ): Promise<CommittedOffset[]> {
-  const { groupId, member } = wanted
   try {
-    const term = ownTerm()
-    if (member !== undefined) await checkMember(rows, groupId, member)
-    else if (term !== undefined) await rows.hasMany([groupKey(groupId)])
-    if (term === undefined || term !== ownTerm()) return await readUntilSteady(rows, wanted)
-    // The read above has confirmed that this broker leads, so its replica has every commit.
-    const snapshot = rows.snapshot()
+    const snapshot = await confirmedSnapshot(rows, wanted, ownTerm)
+    if (snapshot === undefined) return await readUntilSteady(rows, wanted)
     return (await readOnce(rows, wanted, snapshot).finally(() => snapshot.release())).offsets
   } catch (error) {
     throw refusalOf(error)
   }
+}
+
+/**
+ * As readOffsets(), at a moment when no transaction held any offset of the group.
+ * @returns undefined: there is a hold, or this broker is not the coordinator
+ */
+export async function readUnheldOffsets(
+  rows: Rows,
+  wanted: WantedOffsets,
+  ownTerm: () => number | undefined,
+): Promise<CommittedOffset[] | undefined> {
+  let snapshot: RecordSnapshot | undefined
+  try {
+    if (ownTerm() !== undefined) snapshot = await confirmedSnapshot(rows, wanted, ownTerm)
+    if (snapshot === undefined) return undefined
+    const holds = rows.scan({ ...holdKeys(wanted.groupId), limit: 1 }, { snapshot })
+    for await (const _ of holds) return undefined
+    return (await readOnce(rows, wanted, snapshot)).offsets
+  } catch (error) {
+    throw refusalOf(error)
+  } finally {
+    snapshot?.release()
+  }
+}
+
+/** Checks the member that asks. @returns undefined: this broker does not lead the group's shard */
+async function confirmedSnapshot(
+  rows: Rows,
+  { groupId, member }: WantedOffsets,
+  ownTerm: () => number | undefined,
+): Promise<RecordSnapshot | undefined> {
+  const term = ownTerm()
+  if (member !== undefined) await checkMember(rows, groupId, member)
+  else if (term !== undefined) await rows.hasMany([groupKey(groupId)])
+  // In the same term, the read above has confirmed that this broker's replica has every commit.
+  return term !== undefined && term === ownTerm() ? rows.snapshot() : undefined
 }
 
 /** A follower's snapshot may be old. But two equal reads show the state that was between them. */

@@ -10,7 +10,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext } from './context.ts'
-import { afterRefresh } from './in-cluster.ts'
+import { afterRefresh, offsetCommitInCluster } from './in-cluster.ts'
 import {
   type CheckedOffsets,
   checkOffset,
@@ -37,7 +37,7 @@ export const offsetCommit: Api<'OffsetCommit'> = {
     onReplica: refreshIfUnknown(({ topics }) =>
       topics.map(({ name, partitions }) => ({ name, partitionIndexes: indexesOf(partitions) })),
     ),
-    inCluster: afterRefresh(ERROR.COORDINATOR_LOAD_IN_PROGRESS),
+    inCluster: offsetCommitInCluster,
   },
   async handle(broker, request, client) {
     const { groups, topics, refusals } = broker

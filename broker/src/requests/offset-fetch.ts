@@ -178,9 +178,14 @@ async function storedOffsets(
   const places = wanted === null ? undefined : await inTurns(placesOf(topics, wanted))
   const isMember = Boolean(memberId) || memberEpoch >= 0
   const member = isMember ? { memberId: memberId ?? '', memberEpoch } : undefined
-  // Holds first: one write deletes a hold and stores its offsets.
-  const holds = requireStable ? await transactions.held(groupId) : []
-  const offsets = await groups.offsets(groupId, places, member)
+  const [holds = [], unheld] = requireStable
+    ? await Promise.all([
+        transactions.held(groupId),
+        groups.unheldOffsets({ groupId, places, member }),
+      ])
+    : []
+  // If there are holds, they are read first: one write deletes a hold and stores its offsets.
+  const offsets = unheld ?? (await groups.offsets(groupId, places, member))
   const stored = await inTurns(indexed(offsets, holds))
   const topicIds = [...stored.offsets.topics.keys()]
   if (topicIds.some(topicId => topics.byId(topicId) === undefined)) await topics.refresh()

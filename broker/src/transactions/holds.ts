@@ -11,9 +11,11 @@
  *     several writes, and the hold goes with the last.
  *  3. The time of an offset is past those of the offsets and holds before it. So the later commit
  *     wins, whichever transaction ends first.
+ *  4. A read of the group's rows needs no confirmation if a write follows that is fenced by the
+ *     term of the read. Its success shows that no other broker has led meanwhile.
  */
 
-import type { RecordBatchOperation } from 'waymark'
+import type { RecordBatchOperation, RecordReadOptions } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
 import { IN_SLICES, inTurns, mapInTurns, Pace } from '../base/in-slices.ts'
 import { inParts, roomOfRow } from '../base/write-room.ts'
@@ -42,17 +44,20 @@ import {
 } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
 import type { Ledger } from './ledger.ts'
-import { CALL, refuse, type TransactionParts } from './parts.ts'
-import type {
-  Notice,
-  PendingOffset,
-  ProducerEpoch,
-  TopicPartitions,
-  TransactionRow,
+import { CALL, fenceOf, refuse, type TransactionParts } from './parts.ts'
+import {
+  type Notice,
+  type PendingOffset,
+  type ProducerEpoch,
+  shardOfGroup,
+  type TopicPartitions,
+  type TransactionRow,
 } from './rows.ts'
 
 /** The length of metadata takes up to so many bytes more than that of none. */
 const METADATA_LENGTH_BYTES = 2
+/** For the reads of invariant 4. */
+const UNCONFIRMED = { consistency: 'leader' } as const
 
 /** A TxnOffsetCommit. */
 export interface OffsetsRequest extends ProducerEpoch {
@@ -85,10 +90,11 @@ export class Holds {
 
   /** @throws KafkaError of the transaction or of the group; LateRequest */
   async add(request: OffsetsRequest): Promise<void> {
-    const { store, groups, nodeId, now, writeRoom } = this.#parts
+    const { store, now, writeRoom } = this.#parts
     const { transactionalId, producerId, groupId, addsGroup } = request
     checkGroupId(groupId)
-    if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
+    const term = fenceOf(this.#parts, shardOfGroup(store, groupId))?.term
+    if (term === undefined) throw notCoordinator()
     const checkConnection = (): void =>
       this.#late.checkOffsets(request, addsGroup ? undefined : request.connectedAt)
     checkConnection()
@@ -101,8 +107,14 @@ export class Holds {
     }
     // Read before the transaction: a hold of a later one then makes the write below fail.
     const [holds] = await Promise.all([
-      holdsOf(rows, groupId),
-      forOffsetRows(rows, groupId, given, (_, row) => row && follow(offsetRow.decode(row))),
+      holdsOf(rows, groupId, UNCONFIRMED),
+      forOffsetRows(
+        rows,
+        groupId,
+        given,
+        (_, row) => row && follow(offsetRow.decode(row)),
+        UNCONFIRMED,
+      ),
     ]).catch(refuse)
     for (const { row } of holds) follow(row)
     time = Math.max(time, now())
@@ -127,7 +139,7 @@ export class Holds {
     })
     const own = holds.find(({ row }) => row.producerId === producerId)
     const topics = withPlaces(own?.row.number === number ? own.row.topics : [], offsets)
-    await this.#write(request, { transactionalId, producerId, number, time, topics }, own)
+    await this.#write(request, { transactionalId, producerId, number, time, topics }, own, term)
     // After a refusal the hold stays, because an earlier request may rely on it.
     await this.#ledger.change(transactionalId, row => {
       checkConnection()
@@ -135,12 +147,19 @@ export class Holds {
     })
   }
 
-  async #write(request: OffsetsRequest, row: HoldRow, before: Hold | undefined): Promise<void> {
+  /** @param term in which this broker has read the group's rows */
+  async #write(
+    request: OffsetsRequest,
+    row: HoldRow,
+    before: Hold | undefined,
+    term: number,
+  ): Promise<void> {
     const { store, groups } = this.#parts
     const { groupId } = request
     const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, row.producerId)]
     const put = { type: 'put', key, value: holdRow.encode(row) } as const
     const write = async (fence: Fence): Promise<void> => {
+      if (fence.term !== term) throw notCoordinator()
       const read = { key, value: before?.value }
       if (await fence.compareAndWrite(rows, [read], [put], CALL).catch(refuse)) return
       const message = 'another request of this producer has come in between'
@@ -197,10 +216,10 @@ function partsOf(
   )
 }
 
-async function holdsOf(rows: Rows, groupId: string): Promise<Hold[]> {
+async function holdsOf(rows: Rows, groupId: string, options?: RecordReadOptions): Promise<Hold[]> {
   const holds: Hold[] = []
   const pace = new Pace()
-  for await (const { key, value } of rows.scan(holdKeys(groupId))) {
+  for await (const { key, value } of rows.scan(holdKeys(groupId), options)) {
     await pace.after(ROW_ITEMS)
     holds.push({ key, value, row: await inTurns(holdRow.decoding(value)) })
   }
@@ -212,33 +231,41 @@ export async function laterOffsets(
   rows: Rows,
   groupId: string,
   offsets: readonly PendingOffset[],
+  options?: RecordReadOptions,
 ): Promise<{ read: ReadRow[]; operations: RecordBatchOperation[] }> {
   const [read, operations]: [ReadRow[], RecordBatchOperation[]] = [[], []]
-  await forOffsetRows(rows, groupId, offsets, (offset, value, key) => {
+  const take = (offset: PendingOffset, value: Uint8Array | undefined, key: Buffer): void => {
     if (value !== undefined && offsetRow.decode(value).time >= offset.time) return
     read.push({ key, value })
     operations.push({ type: 'put', key, value: offsetRow.encode(offset) })
-  })
+  }
+  await forOffsetRows(rows, groupId, offsets, take, options)
   return { read, operations }
 }
 
 /**
  * Ends a transaction's hold on a group, and stores the offsets that the notice has for it.
- * @param fence of the group's shard @throws the errors of the metastore
+ * @param fence of the group's shard
+ * @returns false: the hold was gone already @throws the errors of the metastore
  */
 export async function release(
   { store, writeRoom }: TransactionParts,
   { producerId, number }: Notice,
   { groupId, offsets }: Notice['groups'][number],
   fence: Fence,
-): Promise<void> {
+): Promise<boolean> {
   const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, producerId)]
   const parts = partsOf(groupId, offsets, writeRoom)
   const pace = new Pace()
+  const readHold = async (options?: RecordReadOptions): Promise<Uint8Array | undefined> => {
+    const value = await rows.get(key, options)
+    return value && holdRow.decode(value).number === number ? value : undefined
+  }
   for (;;) {
-    const value = await rows.get(key)
-    if (value === undefined || holdRow.decode(value).number !== number) return
-    const { read, operations } = await laterOffsets(rows, groupId, parts[0] ?? [])
+    // Without a hold no write follows, and a deposed leader may just not have it.
+    const value = (await readHold(UNCONFIRMED)) ?? (await readHold())
+    if (value === undefined) return false
+    const { read, operations } = await laterOffsets(rows, groupId, parts[0] ?? [], UNCONFIRMED)
     const isLast = parts.length <= 1
     // Its key is the least, and the metastore need not sort keys that ascend.
     if (isLast) operations.unshift({ type: 'delete', key })
@@ -246,7 +273,7 @@ export async function release(
     await pace.after(ROW_ITEMS * operations.length)
     if (operations.length > 0 && !(await fence.compareAndWrite(rows, compared, operations, CALL)))
       continue
-    if (isLast) return
+    if (isLast) return true
     parts.shift()
   }
 }

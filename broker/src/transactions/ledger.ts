@@ -3,17 +3,19 @@
  * make it, and one that is no coordinator any more does no harm.
  *
  * Invariants
- *  1. A change sees a row that was read linearizably after its call.
+ *  1. The outcome of a change rests on a row that was current after its call. The row may come
+ *     from this broker's replica, which can lag: either the write's comparison confirms it, or a
+ *     linearizable read does. That also holds for an error.
  *  2. The row `due/` is written together with the row `id/`: each unfinished transaction has it.
  *  3. The work on a large row pauses between its read and its write. The write compares the row
  *     all the same, and the changes of one id keep their order.
  */
 
-import type { Metastore, RecordBatchOperation } from 'waymark'
+import { type Metastore, MetastoreError, type RecordBatchOperation } from 'waymark'
 import { inTurns, SLICE_ITEMS, type Walk } from '../base/in-slices.ts'
 import { TURNS } from '../base/turns.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { unfenced } from '../topics/writes.ts'
+import { type ReadRow, type Rows, unfenced } from '../topics/writes.ts'
 import { deadlineOf, isUnfinished } from './changes.ts'
 import { CALL, CALL_MS, refuse } from './parts.ts'
 import {
@@ -52,9 +54,15 @@ export class Ledger {
     return this.change(transactionalId, row => row)
   }
 
+  /** The row in this broker's replica, which may lag. undefined: it is not at hand. */
+  async peek(transactionalId: string): Promise<Row> {
+    const value = localRead(this.#rowsOf(transactionalId), ID_KEY + transactionalId)?.value
+    return value && (await inTurns(transactionRow.decoding(value)))
+  }
+
   /**
    * Changes that wait for one row share a read and a write: a request may add many partitions.
-   * @param change is called again if another broker was faster
+   * @param change may get an outdated row first, and is then called again
    * @returns its result, when that is stored
    * @throws its error; KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST
    */
@@ -74,7 +82,12 @@ export class Ledger {
     while (line.length > 0) {
       const taken = line.splice(0)
       try {
-        while (!(await this.#attempt(id, taken).catch(refuse)));
+        const answers = await this.#apply(id, taken).catch(refuse)
+        for (const [i, answer] of answers.entries()) {
+          // The callers go on in microtasks, whose time no clock can tell here.
+          if (i > 0 && i % SLICE_ITEMS === 0) await TURNS.later()
+          answer()
+        }
       } catch (error) {
         for (const { reject } of taken) reject(error)
       }
@@ -82,21 +95,40 @@ export class Ledger {
     this.#waiting.delete(id)
   }
 
-  /** @returns false when another broker has changed the row meanwhile */
-  async #attempt(id: string, taken: readonly Waiting[]): Promise<boolean> {
-    const rows = transactionRowsOf(this.#store, shardOfTransaction(this.#store, id))
-    const key = ID_KEY + id
-    const value = await rows.get(key, { timeoutMs: CALL_MS })
-    const { writes, answers } = await inTurns(changing(id, value, taken))
-    const read = [{ key, value }]
-    if (writes && !(await unfenced.compareAndWrite(rows, read, writes, CALL))) return false
-    for (const [i, answer] of answers.entries()) {
-      // The callers go on in microtasks, whose time no clock can tell here.
-      if (i > 0 && i % SLICE_ITEMS === 0) await TURNS.later()
-      answer()
+  /** @returns the functions that give each change its outcome */
+  async #apply(id: string, taken: readonly Waiting[]): Promise<(() => void)[]> {
+    const [rows, key] = [this.#rowsOf(id), ID_KEY + id]
+    const confirmedRead = async (): Promise<ReadRow> => {
+      return { key, value: await rows.get(key, { timeoutMs: CALL_MS }) }
     }
-    return true
+    const unconfirmed = localRead(rows, key)
+    for (let read = unconfirmed ?? (await confirmedRead()); ; ) {
+      const { writes, answers } = await inTurns(changing(id, read.value, taken))
+      if (!writes && read !== unconfirmed) return answers
+      if (writes && (await unfenced.compareAndWrite(rows, [read], writes, CALL))) return answers
+      const current = await confirmedRead()
+      if (!writes && isUnchanged(read, current)) return answers
+      read = current
+    }
   }
+
+  #rowsOf(id: string): Rows {
+    return transactionRowsOf(this.#store, shardOfTransaction(this.#store, id))
+  }
+}
+
+/** undefined: this broker has no replica of the shard, or only the bucket has the row. */
+function localRead(rows: Rows, key: string): ReadRow | undefined {
+  try {
+    return { key, value: rows.getSync(key) }
+  } catch (error) {
+    if (error instanceof MetastoreError) return undefined
+    throw error
+  }
+}
+
+function isUnchanged({ value: before }: ReadRow, { value: now }: ReadRow): boolean {
+  return before && now ? Buffer.compare(before, now) === 0 : before === now
 }
 
 /** @returns no writes if the row stays as it is */

@@ -117,15 +117,15 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   {
     rule: 'an object is committed only when the bucket knows its id',
     file: 'broker/src/log/upload/shard-log.ts',
-    find: 'await ticket.block.shipped',
+    find: 'ticket.block.shipped, ',
     replacement: '',
     test: ['broker/test/log/runs.test.ts', 'each object is shipped by name before its commit'],
   },
   {
     rule: "a partition's first object is committed only when the bucket knows its topic",
     file: 'broker/src/log/upload/shard-log.ts',
-    find: 'if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()',
-    replacement: '',
+    find: 'this.#options.topicsShipped?.()',
+    replacement: 'undefined',
     test: ['broker/test/log/runs.test.ts', 'the upload does not wait for the shipments, and'],
   },
   {
@@ -152,14 +152,14 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a transaction has no effect before the bucket has its commit',
     file: 'broker/src/transactions/finishing.ts',
-    find: 'await ship(parts, this.#shard)',
+    find: 'await ship(parts, this.#shard, isInReplica)',
     replacement: '',
     test: ['broker/test/transactions/restore.test.ts', 'a restore finishes commits'],
   },
   {
     rule: "a transaction's offsets are shipped before it is complete",
     file: 'broker/src/transactions/notices.ts',
-    find: 'await ship(parts, fence.shard)',
+    find: 'await ship(parts, fence.shard, isInReplica)',
     replacement: ';',
     test: ['broker/test/transactions/requests.test.ts', 'a commit is answered only when'],
   },
