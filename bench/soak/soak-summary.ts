@@ -32,9 +32,9 @@ export function summaryOf(samples: readonly SoakSample[]): SoakSummary {
   const commitsPerSecond = median(commits)
   return {
     commitsPerSecond,
-    slowestCommits: Math.min(...commits) / commitsPerSecond,
+    slowestCommits: slowestShare(commits),
     lookupsPerSecond: median(lookups),
-    slowestLookups: Math.min(...lookups) / median(lookups),
+    slowestLookups: slowestShare(lookups),
     rssMaxMb: Math.max(...rss),
     rssFirstMb,
     rssLastMb,
@@ -50,6 +50,11 @@ export function verdictOf(summary: SoakSummary): string {
     `${rssLastMb.toFixed(0)} MB at the end. The slowest second has ${slowestCommits.toFixed(2)} ` +
     `of the median rate of commits; seconds under half: ${slowSeconds}.`
   )
+}
+
+/** It is 0 if most seconds had no call, as in a short soak on a busy machine. */
+function slowestShare(rates: number[]): number {
+  return Math.min(...rates) / (median(rates) || 1)
 }
 
 /** Until logs have reached their length there is nothing to drop, and commits are cheaper. */

@@ -180,5 +180,7 @@ test('the summary of a soak tells growing memory and slow seconds', () => {
     return verdictOf(summaryOf(samples as SoakSample[]))
   }
   assert.match(of(0.1, 600), /^Memory is flat: .* has 0\.60 .* under half: 0\.$/)
+  const stalled = summaryOf([{ commitsPerSecond: 0, lookupsPerSecond: 0 } as SoakSample])
+  assert.deepEqual([stalled.slowestCommits, stalled.slowestLookups], [0, 0])
   assert.match(of(2, 360), /^Memory is not flat: .* has 0\.36 .* under half: 1\.$/)
 })
