@@ -203,7 +203,7 @@ function network(node: NodeFigures): Found | false {
   const { rttMs, waitShare: weight } = node.network
   if (weight < (rttMs > node.logWriteMs ? NETWORK_MIN : NETWORK_MOSTLY)) return false
   const figure =
-    `Callers waited ${percent(weight)} of their time or more for round trips between the nodes, ` +
+    `Callers waited about ${percent(weight)} of their time for round trips between the nodes, ` +
     `${durationText(rttMs)} each.`
   const advice =
     'Keep more calls in flight (--callers) or make larger batches, since they share a round ' +
