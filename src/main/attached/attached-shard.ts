@@ -18,7 +18,7 @@ import { PRIORITY_BITS, REQUEST } from '../../shared/threads/messages.ts'
 import { STEP } from '../base/thread-counts.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
 import { type Leader, noReplica } from '../shard/not-leading.ts'
-import { ReadRoute, UNCONFIRMED } from '../shard/read-route.ts'
+import { isConfirmed, ReadRoute } from '../shard/read-route.ts'
 import { ReadsHere, readsIn } from '../shard/reads-here.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
@@ -166,7 +166,7 @@ export class AttachedShard {
     const { line, shard } = this.#options
     if (this.isCurrent()) return 'stale'
     if (!this.isCurrent('stale')) return await line.call('barrier', shard, limits?.timeoutMs)
-    return (await this.#confirmations.confirm(false)) === UNCONFIRMED ? 'linearizable' : 'stale'
+    return isConfirmed(await this.#confirmations.confirm(false)) ? 'stale' : 'linearizable'
   }
 
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {

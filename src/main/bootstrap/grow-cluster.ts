@@ -50,7 +50,7 @@ export function expectFirstMember({ nodeId, members }: CheckedCluster, dataDir: 
 export async function expectRoomToGrow(
   io: IoRunner,
   { clusterId }: ClusterFile,
-  { nodeId, listen, members, secret, tls }: CheckedCluster,
+  { nodeId, listen, members, secret, tls, electionTimeoutMs }: CheckedCluster,
 ): Promise<void> {
   const found = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId))
   // The claim refuses a wrong bucket. Once the bucket has founders, the others may have joined.
@@ -60,7 +60,7 @@ export async function expectRoomToGrow(
   await once(server.close(), 'close')
   const others = new Map(members.map(({ nodeId, host, port }) => [nodeId, { host, port }]))
   others.delete(nodeId)
-  const answer = await askMembers({ clusterId, secret, tls }, nodeId, others)
+  const answer = await askMembers({ clusterId, secret, tls, electionTimeoutMs }, nodeId, others)
   if (answer === undefined) return
   throw conflict(
     `cluster ${clusterId} cannot grow, because one of cluster.members runs with data of its own: ` +

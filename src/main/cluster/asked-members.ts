@@ -3,7 +3,7 @@
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 
-/** How long a former leader may still answer: its answers are often on their way. */
+/** How long a former leader may still answer at least: its answers are often on their way. */
 const LAST_ANSWERS_MS = 100
 
 interface Asked {
@@ -31,21 +31,29 @@ export class AskedMembers {
     })
   }
 
-  /** Requests to all members but the new leader soon fail with INDETERMINATE. */
-  giveUpOnOthers(leader: number): void {
+  /**
+   * Requests to all members but the new leader soon fail with INDETERMINATE.
+   * @param patienceMs they are kept while the oldest of them is younger than this
+   */
+  giveUpOnOthers(leader: number, patienceMs: number): void {
     clock.clear(this.#givingUp)
     if (this.#asked.size === 0) return
     const giveUp = (): void => {
-      for (const asked of this.#asked) {
-        const { member, reject } = asked
-        if (member === leader) continue
+      if (this.#givingUp !== timer) return
+      const others = [...this.#asked].filter(({ member }) => member !== leader)
+      if (others.length > 0 && clock.monotonicMs() < others[0].sentMs + patienceMs) {
+        this.giveUpOnOthers(leader, patienceMs)
+        return
+      }
+      for (const asked of others) {
         this.#asked.delete(asked)
-        const message = `node ${member} has not responded, and node ${leader} leads the shard now`
-        reject(new MetastoreError('INDETERMINATE', message))
+        const message = `node ${asked.member} has not responded, and node ${leader} leads the shard now`
+        asked.reject(new MetastoreError('INDETERMINATE', message))
       }
     }
     // If this thread was held up, answers wait in the sockets: read those first.
-    this.#givingUp = clock.setTimeout(() => clock.setImmediate(giveUp), LAST_ANSWERS_MS)
+    const timer = clock.setTimeout(() => clock.setImmediate(giveUp), LAST_ANSWERS_MS)
+    this.#givingUp = timer
   }
 
   close(): void {

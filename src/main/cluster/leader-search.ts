@@ -7,6 +7,8 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { clock, microtask, type Timer } from '../../shared/clock.ts'
+import { waitUntil } from '../base/waits.ts'
+import { networkLimitMs } from '../net/network-limit.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import type { ClusterContext } from './context.ts'
 import { LeaderClient, type Search } from './leader-client.ts'
@@ -14,6 +16,7 @@ import { MEMBER_REQUEST } from './member-requests.ts'
 
 /** How often the members are asked at most. */
 const SEARCH_MS = 5
+/** Then a member may be asked again. Its late answer still counts. */
 const ANSWER_MS = 1_000
 /** How often the members are asked while no call waits. */
 const SOON_MS = 1_000
@@ -80,15 +83,16 @@ export class LeaderSearch implements Search {
    * @returns the member's, by shard; undefined if it does not respond
    */
   async exchange(member: number): Promise<Leader[] | undefined> {
-    const { transport } = this.#context
-    try {
-      const { leaders } = MEMBER_REQUEST
-      return this.#learn(member, await transport.request(member, leaders, this.#known(), ANSWER_MS))
-    } catch {
-      // If the connection is gone, they exchange them when they connect again.
-      if (transport.isReachable(member)) this.searchSoon()
-      return undefined
-    }
+    const { transport, callTimeoutMs } = this.#context
+    const answer = transport
+      .request(member, MEMBER_REQUEST.leaders, this.#known(), callTimeoutMs)
+      .then(theirs => this.#learn(member, theirs))
+      .catch(() => undefined)
+    const dueMs = clock.monotonicMs() + networkLimitMs(ANSWER_MS, this.#context)
+    const leaders = (await waitUntil(dueMs, answer, false)) ? await answer : undefined
+    // If the connection is gone, they exchange them when they connect again.
+    if (leaders === undefined && transport.isReachable(member)) this.searchSoon()
+    return leaders
   }
 
   /** @param theirs the leaders that a member knows. @returns those that this node knows */

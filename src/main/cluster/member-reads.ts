@@ -10,12 +10,13 @@ import {
 } from '../../shared/reads/index.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { isTransient } from '../shard/not-leading.ts'
-import { ReadRoute, type ReadSite, UNCONFIRMED } from '../shard/read-route.ts'
+import { isConfirmed, ReadRoute, type ReadSite } from '../shard/read-route.ts'
 import type { Consistency, RoutedRead } from '../shard/routed-read.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import type { LeaderClient } from './leader-client.ts'
 import { CONSISTENCIES } from './member-requests.ts'
 import type { Members } from './members.ts'
+import { ReplicaRead } from './replica-read.ts'
 
 /**
  * A node has at most so many reads in flight that it forwarded ahead of writes. A connection takes
@@ -110,7 +111,7 @@ export class MemberReads implements ReadSite {
   async forward<N extends ReadName>(read: RoutedRead<N>, isFirst: boolean): Promise<ResultOf<N>> {
     const members = this.#members
     const answer = await (read.consistency === 'stale'
-      ? members.readReplica(this.#local.number, encode(read), read.limits)
+      ? new ReplicaRead(members, this.#local.number, encode(read), read.limits).result()
       : this.#askLeader(read, isFirst))
     return decodeRead(read.name, new ByteReader(answer, 'answer of a member'))
   }
@@ -124,7 +125,7 @@ export class MemberReads implements ReadSite {
     const { number } = this.#local
     if (members.isCurrent(number)) return 'stale'
     if (members.hasReplica(number)) {
-      return (await this.confirm(false)) === UNCONFIRMED ? 'linearizable' : 'stale'
+      return isConfirmed(await this.confirm(false)) ? 'stale' : 'linearizable'
     }
     // An empty read confirms the leader. Once this node knows that leader's term, it sends no read
     // to a leader of an older term.

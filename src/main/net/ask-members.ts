@@ -3,6 +3,7 @@ import { FINGERPRINT_BYTES } from '../../codec/bucket/cluster-file.ts'
 import { SYSTEM_CLOCK } from './clock.ts'
 import { dialMember } from './dial.ts'
 import type { Refusal } from './incidents.ts'
+import { networkLimitMs } from './network-limit.ts'
 import { type PeerAddress, TRANSPORT_LIMITS } from './options.ts'
 import { type Security, Sockets } from './sockets.ts'
 
@@ -17,16 +18,16 @@ const OF_MEMBERS: readonly Refusal[] = ['cluster', 'history', 'node', 'secret', 
  * @returns the first refusal; undefined: no member has refused
  */
 export async function askMembers(
-  security: Security,
+  options: Security & { readonly electionTimeoutMs?: number },
   nodeId: number,
   members: ReadonlyMap<number, PeerAddress>,
 ): Promise<string | undefined> {
   const context = {
-    sockets: await Sockets.open(security),
+    sockets: await Sockets.open(options),
     clock: SYSTEM_CLOCK,
-    limits: { ...TRANSPORT_LIMITS, handshakeTimeoutMs: ANSWER_MS },
+    limits: { ...TRANSPORT_LIMITS, handshakeTimeoutMs: networkLimitMs(ANSWER_MS, options) },
     identity: {
-      clusterId: security.clusterId,
+      clusterId: options.clusterId,
       fingerprint: new Uint8Array(FINGERPRINT_BYTES),
       nodeId,
     },

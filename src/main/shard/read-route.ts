@@ -12,15 +12,24 @@
  *     confirmation is of the same term. An error waits for the confirmation as a result does.
  *  2. A read never sees a write that its caller made later. In a, b and d it takes its place among
  *     the writes at the call. In c it is forwarded just ahead of a write that could change it.
- *     Only a read that is retried after a leader change loses its place.
+ *     Only a read that is retried after a leader change loses its place, so b keeps its
+ *     outcome for as long as this node leads.
  */
+import { MetastoreError } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import type { Consistency, RoutedRead } from './routed-read.ts'
 import { type UnconfirmedRead, UnconfirmedReads } from './unconfirmed-reads.ts'
 
-/** The outcome of a failed confirmation. Any other is the term in which this node leads, or 0. */
+/** The outcome of a failed confirmation. A successful one has the term that this node leads, or 0. */
 export const UNCONFIRMED = -1
+/** A confirmation has failed after the default time of a call, and this node has led throughout. */
+export const TIMED_OUT = -2
 const NONE: readonly never[] = []
+
+export function isConfirmed(outcome: number): boolean {
+  return outcome >= 0
+}
 
 /** A shard of a cluster, as one thread reaches it. */
 export interface ReadSite {
@@ -34,7 +43,7 @@ export interface ReadSite {
    * Waits until the replica has every write that was acknowledged before the call. Reads that
    * share a confirmation get the same promise.
    * @param isOptional the read needs no quorum, so it waits only briefly
-   * @returns see UNCONFIRMED
+   * @returns see UNCONFIRMED and TIMED_OUT
    */
   confirm(isOptional: boolean): Promise<number>
   /** Reads the replica. It may throw, as well as reject. */
@@ -91,11 +100,26 @@ export class ReadRoute {
   }
 
   #searchFirst<N extends ReadName>(read: RoutedRead<N>, term: number): Promise<ResultOf<N>> {
-    const site = this.#site
     const outcome = this.#search(read)
     // The caller gets this error after the confirmation, or not at all (invariant 1).
     if (outcome instanceof Promise) outcome.catch(ignore)
-    return site.confirm(false).then(led => (led === term ? outcome : site.forward(read, false)))
+    return this.#hold(read, term, outcome)
+  }
+
+  #hold<N extends ReadName>(
+    read: RoutedRead<N>,
+    term: number,
+    outcome: ResultOf<N> | Promise<ResultOf<N>>,
+  ): Promise<ResultOf<N>> {
+    return this.#site.confirm(false).then(led => {
+      if (led !== TIMED_OUT) return led === term ? outcome : this.#site.forward(read, false)
+      read.limits?.expectGoing()
+      if (clock.monotonicMs() < (read.limits?.dueMs ?? 0)) return this.#hold(read, term, outcome)
+      throw new MetastoreError(
+        'UNAVAILABLE',
+        'this node leads, but no majority has confirmed the read in time',
+      )
+    })
   }
 
   #confirmFirst<N extends ReadName>(read: RoutedRead<N>): Promise<ResultOf<N>> {
@@ -114,7 +138,7 @@ export class ReadRoute {
     }
     confirmation.then(
       led =>
-        settle(read => (led === UNCONFIRMED ? this.#site.forward(read, true) : this.#search(read))),
+        settle(read => (isConfirmed(led) ? this.#search(read) : this.#site.forward(read, true))),
       () => settle(() => confirmation),
     )
     return reads

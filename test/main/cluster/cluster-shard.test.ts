@@ -61,6 +61,7 @@ function nodeOf(term?: number) {
     health: {},
     book: { list: { members: [] } },
     callTimeoutMs: 60_000,
+    electionTimeoutMs: 1000,
     onLeader() {},
   } as never)
   changeTenure(local, term)

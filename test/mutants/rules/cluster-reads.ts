@@ -51,8 +51,8 @@ export const CLUSTER_READ_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a follower searches only after a confirmation',
     file: 'src/main/shard/read-route.ts',
-    find: 'led === UNCONFIRMED ?',
-    replacement: 'false ?',
+    find: 'isConfirmed(led) ?',
+    replacement: 'true ?',
     test: [SHARD, 'a follower searches'],
   },
   {
@@ -86,8 +86,8 @@ export const CLUSTER_READ_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a barrier allows stale reads only after a confirmation',
     file: 'src/main/cluster/member-reads.ts',
-    find: "UNCONFIRMED ? 'linearizable' : 'stale'",
-    replacement: "UNCONFIRMED ? 'stale' : 'stale'",
+    find: "? 'stale' : 'linearizable'",
+    replacement: "? 'stale' : 'stale'",
     test: [COUNTS, 'a barrier that is not confirmed'],
   },
   {
