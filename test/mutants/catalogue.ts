@@ -9,6 +9,7 @@ import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
+import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
@@ -30,5 +31,6 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
+  ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
 ]

@@ -19,6 +19,7 @@ export const MODELS: readonly string[] = [
   'test/simulation/garbage/garbage.test.ts',
   'test/simulation/nodes/bucket-faults.test.ts',
   'test/simulation/nodes/nodes.test.ts',
+  'test/simulation/nodes/progress.test.ts',
   'test/simulation/nodes/watches.test.ts',
   'test/store/cold/order.test.ts',
   'test/store/level/level-model.test.ts',

@@ -6,14 +6,17 @@ import type { Stage } from './simulation.ts'
 
 /** Consecutive seeds take them in turn. */
 const KINDS = ['distance', 'thin link', 'thin and far', 'disk', 'bucket', 'event loop'] as const
-/** Election timeouts with their heartbeat intervals. The first two are the defaults. */
+/**
+ * Election timeouts with their heartbeat intervals. The first two are the defaults. With longer
+ * ones, a call that meets a transfer of leadership may need more than its default of 10 s.
+ */
 const TIMEOUTS = [
   [1000, 100],
   [1000, 100],
   [1000, 50],
   [500, 100],
   [2000, 400],
-  [4000, 200],
+  [2400, 200],
 ] as const
 
 export interface SlowCondition {

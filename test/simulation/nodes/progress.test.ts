@@ -1,0 +1,19 @@
+/**
+ * Goal: a cluster makes progress under a slow condition that never ends (slow-play.ts).
+ * Method: whole nodes with their transport in virtual time. A failure names its seed, and
+ * `npm run dev -- sim --slow --from SEED --count 1` shows all of it.
+ * @slow
+ */
+import test from 'node:test'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
+import { simulateSlowNodes } from './slow-play.ts'
+
+/** Six consecutive seeds have every kind of condition. */
+const SEEDS = seedCount('WAYMARK_SLOW_SIM_SEEDS', 30)
+
+test(`${SEEDS} slow clusters finish their calls, catch up and keep their leaders`, () =>
+  runSeeds({
+    count: SEEDS,
+    least: { writes: 5, reads: 10, changes: 0.5 },
+    run: seed => simulateSlowNodes(seed),
+  }))
