@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
+import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
@@ -31,6 +32,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
+  ...BROKER_CONFIRMATION_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
 ]
