@@ -46,9 +46,10 @@ export class AskedMembers {
         return
       }
       for (const asked of others) {
+        const { member, reject } = asked
         this.#asked.delete(asked)
-        const message = `node ${asked.member} has not responded, and node ${leader} leads the shard now`
-        asked.reject(new MetastoreError('INDETERMINATE', message))
+        const message = `node ${member} has not responded, and node ${leader} leads the shard now`
+        reject(new MetastoreError('INDETERMINATE', message))
       }
     }
     // If this thread was held up, answers wait in the sockets: read those first.

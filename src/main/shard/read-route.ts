@@ -21,7 +21,7 @@ import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.t
 import type { Consistency, RoutedRead } from './routed-read.ts'
 import { type UnconfirmedRead, UnconfirmedReads } from './unconfirmed-reads.ts'
 
-/** The outcome of a failed confirmation. A successful one has the term that this node leads, or 0. */
+/** The outcome of a failed confirmation. A success is the term in which this node leads, or 0. */
 export const UNCONFIRMED = -1
 /** A confirmation has failed after the default time of a call, and this node has led throughout. */
 export const TIMED_OUT = -2
