@@ -7,6 +7,8 @@
  *     no record before it that the source can have acknowledged. In doubt the fetch waits.
  *  2. A connection that goes on in a new topic where it has stopped in the old one is out of range
  *     once. The source would have told it so before the new topic grew beyond that offset.
+ *  3. A look that outlasts its fetch counts for the connection's next fetch of the same position.
+ *     So a slow bucket only delays the error.
  */
 import type { Logger, ReadReplica } from 'waymark'
 import { clock, mapConcurrent, waitUntil } from 'waymark/internal'
@@ -25,7 +27,7 @@ const LOOK_MS = 5000
 const SETTLE_MS = 5000
 /** After a look has failed, there is none for so long: each fetch would repeat it. */
 const PAUSE_MS = 2000
-/** A full table is emptied. Each fetch judges a position beyond the end again, also in a session. */
+/** A full table is emptied. Even in a session, each fetch judges a position beyond the end. */
 const DOUBTS_MAX = 10_000
 
 /** A position was beyond all uploads of a log-acknowledged partition. */
@@ -51,6 +53,8 @@ export class Positions implements PositionChecks {
   readonly #stops = new WeakMap<object, Stops>()
   /** By topic id, partition and offset. */
   readonly #doubts = new Map<string, Doubt>()
+  /** By connection: the positions that looks have found beyond the source, and no fetch refused. */
+  readonly #beyond = new WeakMap<object, Set<string>>()
   #pausedUntil = 0
 
   constructor(parts: PositionsParts) {
@@ -62,16 +66,23 @@ export class Positions implements PositionChecks {
     const doubtful = await inTurns(filtering(positions, one => this.#needsLook(client, one)))
     if (doubtful.length === 0) return
     const deadline = clock.monotonicMs() + LOOK_MS
-    const beyond: Position[] = []
-    const looks = mapConcurrent(doubtful, IN_WINDOW, position => {
-      if (clock.monotonicMs() >= deadline) return undefined
-      return this.#isBeyondSource(position.topic as Topic, position.wanted).then(
-        isBeyond => void (isBeyond && beyond.push(position)),
+    const { connection = client } = client
+    const beyond = this.#beyond.get(connection) ?? new Set<string>()
+    this.#beyond.set(connection, beyond)
+    const looks = mapConcurrent(doubtful, IN_WINDOW, ({ topic, wanted }) => {
+      const key = keyOf(topic as Topic, wanted)
+      if (beyond.has(key) || clock.monotonicMs() >= deadline) return undefined
+      return this.#isBeyondSource(topic as Topic, wanted).then(
+        isBeyond => void (isBeyond && beyond.add(key)),
         error => this.#onUnknown(error),
       )
     })
     await waitUntil(deadline, looks)
-    await mapInTurns(beyond, position => refuse(position, 'the source ends before it'))
+    await mapInTurns(doubtful, one => {
+      if (beyond.has(keyOf(one.topic as Topic, one.wanted)))
+        refuse(one, 'the source ends before it')
+    })
+    beyond.clear()
   }
 
   /** Whether only the bucket can tell that a position is valid. Refuses one of an earlier topic. */
@@ -102,9 +113,10 @@ export class Positions implements PositionChecks {
     }
   }
 
-  async #isBeyondSource({ topicId, configs }: Topic, wanted: Position['wanted']): Promise<boolean> {
+  async #isBeyondSource(topic: Topic, wanted: Position['wanted']): Promise<boolean> {
     const { partition, fetchOffset } = wanted
-    const key = `${topicId}/${partition}/${fetchOffset}`
+    const { topicId, configs } = topic
+    const key = keyOf(topic, wanted)
     const doubt = this.#doubts.get(key)
     if (clock.monotonicMs() < Math.max(this.#pausedUntil, doubt?.dueAt ?? 0)) return false
     const log = await this.#parts.logs.open(topicId, partition)
@@ -131,6 +143,10 @@ export class Positions implements PositionChecks {
     this.#pausedUntil = clock.monotonicMs() + PAUSE_MS
     this.#parts.logger.debug({ err }, 'cannot tell whether an offset is beyond the source')
   }
+}
+
+function keyOf({ topicId }: Topic, { partition, fetchOffset }: Position['wanted']): string {
+  return `${topicId}/${partition}/${fetchOffset}`
 }
 
 function refuse(position: Position, reason: string): void {

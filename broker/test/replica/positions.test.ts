@@ -6,10 +6,11 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { clock } from 'waymark/internal'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { UploadedEnds } from '../../src/replica/uploaded-ends.ts'
 import { call } from '../cluster/calls.ts'
 import { createTopic, deleteTopic, type Topic } from '../model/calls.ts'
 import { Consumer } from '../sessions/consumer.ts'
-import { WireClient } from '../support/wire-client.ts'
+import { until, WireClient } from '../support/wire-client.ts'
 import { type Replica, read, Scene } from './scene.ts'
 
 const { OFFSET_OUT_OF_RANGE } = ERROR
@@ -93,6 +94,22 @@ test('a log-acknowledged topic has time to upload what it has acknowledged', asy
   const { monotonicMs } = clock
   t.mock.method(clock, 'monotonicMs', () => monotonicMs() + 5000)
   assert.equal(await read(replica, topic, 9), OFFSET_OUT_OF_RANGE)
+})
+
+test('a look that outlasts its fetch counts for a later one', async t => {
+  const topic = await scene.topic('slow', 'a')
+  await replica.refresh()
+  const { setTimeout } = clock
+  const hurried: typeof setTimeout = (work, ms) =>
+    setTimeout(work, ms > 3000 && ms <= 5000 ? 20 : ms)
+  t.mock.method(clock, 'setTimeout', hurried)
+  // Each look ends only after its fetch.
+  const looks: ((end: number) => void)[] = []
+  t.mock.method(UploadedEnds.prototype, 'of', () => new Promise(resolve => looks.push(resolve)))
+  await until('the position is out of range', async () => {
+    for (const finish of looks.splice(0)) finish(1)
+    return (await read(replica, topic, 9)) === OFFSET_OUT_OF_RANGE
+  })
 })
 
 test('while the bucket fails, a position beyond the end waits', async () => {
