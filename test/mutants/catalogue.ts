@@ -8,6 +8,7 @@ import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
+import { ISOLATION_MUTANTS } from './rules/isolation.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
@@ -35,4 +36,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...BROKER_CONFIRMATION_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
+  ...ISOLATION_MUTANTS,
 ]

@@ -1,6 +1,6 @@
 /** The steps of a broker's end. Some need the bucket, which may not answer. */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
-import { clock, mapConcurrent, sleep } from 'waymark/internal'
+import { clock, mapConcurrent, networkLimitMs, sleep } from 'waymark/internal'
 
 const FLUSH_AGAIN_MS = 500
 /** Clients of a stopping broker's shards wait while it ships them. */
@@ -63,7 +63,8 @@ export async function shipAtEnd(
   logger: Logger,
 ): Promise<void> {
   try {
-    await Promise.all(shards.map(shard => store.shipTail({ shard, timeoutMs: SHIP_MS })))
+    const timeoutMs = networkLimitMs(SHIP_MS, store)
+    await Promise.all(shards.map(shard => store.shipTail({ shard, timeoutMs })))
   } catch (error) {
     if (!(error instanceof MetastoreError)) throw error
     logger.warn({ err: error }, 'the bucket may lack the newest writes: keep dataDir')

@@ -1,6 +1,6 @@
 /** The wait of a broker that starts before a majority of its cluster has. */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
-import { clock, sleep } from 'waymark/internal'
+import { clock, networkLimitMs, sleep } from 'waymark/internal'
 import { isAlone } from './leadership.ts'
 
 /** The log tells so often why the broker still waits. */
@@ -22,7 +22,7 @@ export async function withMajority<T>(
   const leftMs = (): number => Math.ceil(deadline - clock.monotonicMs())
   for (;;) {
     try {
-      return await step(Math.max(1, Math.min(ATTEMPT_MS, leftMs())))
+      return await step(Math.max(1, Math.min(networkLimitMs(ATTEMPT_MS, store), leftMs())))
     } catch (error) {
       if (!isPassing(error)) throw error
       // Rejects if the store was closed, or has failed.

@@ -1,5 +1,5 @@
 /** Connects the groups of the consumer protocol with the other parts of their broker. */
-import { clock, waitUntil } from 'waymark/internal'
+import { clock, networkLimitMs, waitUntil } from 'waymark/internal'
 import type { ConsumerSettings } from '../groups/groups-partition.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { mayDescribe } from '../security/acls/authorizer.ts'
@@ -9,11 +9,12 @@ import { timesOf } from '../topics/group-configs.ts'
 const REFRESH_MS = 1000
 
 export function consumerSettingsOf({
+  store,
   topics,
   options,
   source,
   acls,
-}: Pick<BrokerContext, 'topics' | 'options' | 'source' | 'acls'>): ConsumerSettings {
+}: Pick<BrokerContext, 'store' | 'topics' | 'options' | 'source' | 'acls'>): ConsumerSettings {
   return {
     topics,
     mayDescribe: (member, topic) => mayDescribe({ acls }, member, topic),
@@ -22,7 +23,7 @@ export function consumerSettingsOf({
     async refreshTopics() {
       // An old copy is safe: it only takes a new topic from its members until the next refresh.
       const refreshing = (source ?? topics).refresh().catch(() => {})
-      await waitUntil(clock.monotonicMs() + REFRESH_MS, refreshing)
+      await waitUntil(clock.monotonicMs() + networkLimitMs(REFRESH_MS, store), refreshing)
     },
   }
 }

@@ -1,5 +1,5 @@
 /** Lets an answer about topics wait for the newest state of the registry, or for the bucket. */
-import { clock, waitUntil } from 'waymark/internal'
+import { clock, networkLimitMs, waitUntil } from 'waymark/internal'
 import { mapInTurns } from '../base/in-slices.ts'
 import { WAKING } from '../base/waking.ts'
 import { ERROR } from '../protocol/errors.ts'
@@ -15,15 +15,17 @@ export const NOT_CURRENT: Denial = {
 }
 
 /**
+ * @param usualMs the longest wait under the default election timeout
  * @param items that the caller walks through afterwards
  * @returns false: the copy of the registry may be old, so no topic may be called unknown
  */
 export async function refreshed(
-  { topics }: BrokerContext,
+  { topics, store }: BrokerContext,
   { arrival }: Client,
-  timeoutMs: number = REFRESH_MS,
+  usualMs: number = REFRESH_MS,
   items = 0,
 ): Promise<boolean> {
+  const timeoutMs = networkLimitMs(usualMs, store)
   const deadline = clock.monotonicMs() + timeoutMs
   // refresh() limits only its first read. It may then wait behind a change that has no leader.
   const refreshing = topics.refreshAfter(arrival, timeoutMs)

@@ -6,7 +6,7 @@
  * coordinator names itself: the client's next request gets NOT_COORDINATOR, and it asks again.
  */
 
-import { clock, pollUntil } from 'waymark/internal'
+import { clock, networkLimitMs, pollUntil } from 'waymark/internal'
 import { Pace } from '../base/in-slices.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -45,7 +45,7 @@ export const findCoordinator: Api<'FindCoordinator'> = {
   steps: NO_STEPS,
   async handle(broker, request, client) {
     const keys = client.version < KEYS_FROM ? [request.key] : request.coordinatorKeys
-    const deadline = clock.monotonicMs() + ELECTION_MS
+    const deadline = clock.monotonicMs() + networkLimitMs(ELECTION_MS, broker.store)
     const coordinators = []
     const pace = new Pace()
     for (const key of keys) {

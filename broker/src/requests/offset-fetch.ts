@@ -1,6 +1,6 @@
 /** OffsetFetch: the committed offsets of consumer groups. */
 
-import { clock, mapConcurrent, waitUntil } from 'waymark/internal'
+import { clock, mapConcurrent, networkLimitMs, waitUntil } from 'waymark/internal'
 import { IN_SLICES, inTurns, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
 import { ByPartition } from '../groups/by-partition.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
@@ -111,7 +111,8 @@ async function fetchOffsets(
   const [outcome, read] = await refusals.attempt('OffsetFetch', client, groupId, async () => {
     const reading = storedOffsets(broker, asked, requireStable)
     if (groups.coordinatorOf(groupId) === nodeId) return await reading
-    if (await waitUntil(clock.monotonicMs() + STRAY_READ_MS, reading)) return await reading
+    const deadline = clock.monotonicMs() + networkLimitMs(STRAY_READ_MS, broker.store)
+    if (await waitUntil(deadline, reading)) return await reading
     throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'the offsets cannot be read now')
   })
   const isPassing = PASSING_FAILURES.has(outcome.errorCode)

@@ -44,7 +44,7 @@ import {
 } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
 import type { Ledger } from './ledger.ts'
-import { CALL, fenceOf, refuse, type TransactionParts } from './parts.ts'
+import { fenceOf, refuse, type TransactionParts, writeOptionsOf } from './parts.ts'
 import {
   type Notice,
   type PendingOffset,
@@ -161,7 +161,8 @@ export class Holds {
     const write = async (fence: Fence): Promise<void> => {
       if (fence.term !== term) throw notCoordinator()
       const read = { key, value: before?.value }
-      if (await fence.compareAndWrite(rows, [read], [put], CALL).catch(refuse)) return
+      const options = writeOptionsOf(this.#parts.store)
+      if (await fence.compareAndWrite(rows, [read], [put], options).catch(refuse)) return
       const message = 'another request of this producer has come in between'
       throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, message)
     }
@@ -181,7 +182,8 @@ export class Holds {
       if (transaction !== undefined && isUnderWay(transaction, hold.row)) return hold.row.topics
       // The transaction is over. If the hold has changed meanwhile, a later one has it: ask again.
       const deletion = { type: 'delete', key: hold.key } as const
-      if (await unfenced.compareAndWrite(rows, [hold], [deletion], CALL)) return []
+      const options = writeOptionsOf(this.#parts.store)
+      if (await unfenced.compareAndWrite(rows, [hold], [deletion], options)) return []
       return (await rows.get(hold.key)) === undefined ? [] : hold.row.topics
     }
     const holds = await holdsOf(rows, groupId).catch(refuse)
@@ -271,7 +273,11 @@ export async function release(
     if (isLast) operations.unshift({ type: 'delete', key })
     const compared = [{ key, value }, ...read]
     await pace.after(ROW_ITEMS * operations.length)
-    if (operations.length > 0 && !(await fence.compareAndWrite(rows, compared, operations, CALL)))
+    const options = writeOptionsOf(store)
+    if (
+      operations.length > 0 &&
+      !(await fence.compareAndWrite(rows, compared, operations, options))
+    )
       continue
     if (isLast) return true
     parts.shift()

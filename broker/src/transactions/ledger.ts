@@ -17,7 +17,7 @@ import { TURNS } from '../base/turns.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { type ReadRow, type Rows, unfenced } from '../topics/writes.ts'
 import { deadlineOf, isUnfinished } from './changes.ts'
-import { CALL, CALL_MS, refuse } from './parts.ts'
+import { readOptionsOf, refuse, writeOptionsOf } from './parts.ts'
 import {
   DUE_KEY,
   dueRow,
@@ -99,13 +99,15 @@ export class Ledger {
   async #apply(id: string, taken: readonly Waiting[]): Promise<(() => void)[]> {
     const [rows, key] = [this.#rowsOf(id), ID_KEY + id]
     const confirmedRead = async (): Promise<ReadRow> => {
-      return { key, value: await rows.get(key, { timeoutMs: CALL_MS }) }
+      const { timeoutMs } = readOptionsOf(this.#store)
+      return { key, value: await rows.get(key, { timeoutMs }) }
     }
     const unconfirmed = localRead(rows, key)
     for (let read = unconfirmed ?? (await confirmedRead()); ; ) {
       const { writes, answers } = await inTurns(changing(id, read.value, taken))
       if (!writes && read !== unconfirmed) return answers
-      if (writes && (await unfenced.compareAndWrite(rows, [read], writes, CALL))) return answers
+      const options = writeOptionsOf(this.#store)
+      if (writes && (await unfenced.compareAndWrite(rows, [read], writes, options))) return answers
       const current = await confirmedRead()
       if (!writes && isUnchanged(read, current)) return answers
       read = current

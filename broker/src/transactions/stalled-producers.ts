@@ -18,10 +18,12 @@ export const STALL_MS = 2000
 
 export class StalledProducers {
   readonly #ledger: Pick<Ledger, 'read'>
+  readonly #stallMs: number
   /** By transactional id. */
   readonly #timers = new Map<string, Timer>()
 
-  constructor(ledger: Pick<Ledger, 'read'>) {
+  constructor(ledger: Pick<Ledger, 'read'>, stallMs: number = STALL_MS) {
+    this.#stallMs = stallMs
     this.#ledger = ledger
   }
 
@@ -38,7 +40,7 @@ export class StalledProducers {
       this.#timers.delete(id)
       if (now === undefined || newestTime(now, groupId) <= before) wake()
     }
-    const timer = clock.setTimeout(() => void look(), STALL_MS).unref()
+    const timer = clock.setTimeout(() => void look(), this.#stallMs).unref()
     this.forget(id)
     this.#timers.set(id, timer)
   }

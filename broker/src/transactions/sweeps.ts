@@ -9,7 +9,7 @@ import { unfenced } from '../topics/writes.ts'
 import { deadlineOf, EPOCH_MAX, isPrepared, isSame, isUnfinished, timeOut } from './changes.ts'
 import type { Ledger } from './ledger.ts'
 import { NoticeReader } from './notices.ts'
-import { CALL, type TransactionParts } from './parts.ts'
+import { type TransactionParts, writeOptionsOf } from './parts.ts'
 import {
   DUE_KEY,
   type DueRow,
@@ -128,7 +128,8 @@ export class Sweeps {
   async #storeAge(shard: number, id: string, due: DueRow, ageMs: number): Promise<void> {
     const [rows, key] = [transactionRowsOf(this.#parts.store, shard), DUE_KEY + id]
     const put = { type: 'put', key, value: dueRow.encode({ ...due, ageMs }) } as const
-    await unfenced.compareAndWrite(rows, [{ key, value: dueRow.encode(due) }], [put], CALL)
+    const options = writeOptionsOf(this.#parts.store)
+    await unfenced.compareAndWrite(rows, [{ key, value: dueRow.encode(due) }], [put], options)
   }
 
   async #end(id: string, { startedAt, deadline }: DueRow, aborted: Deletions): Promise<void> {

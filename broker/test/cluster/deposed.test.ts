@@ -17,6 +17,8 @@ test('a leader that is cut off serves old records, and nothing else', TIMEOUT, a
       return members.start(i + 1, { metastore: { ...metastore, shards: 1 } })
     }),
   )
+  // Only Raft is to be so patient. The broker keeps its usual limits.
+  Object.defineProperty(old.store, 'electionTimeoutMs', { value: 1000 })
   const leads = async (): Promise<boolean> => old.store.leaderOf(0)?.nodeId === 1
   await until('broker 1 leads', leads)
   const topic = await create(old.address, 'topic')

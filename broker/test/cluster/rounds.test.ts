@@ -127,6 +127,8 @@ test(
   async t => {
     await using members = await Members.open(true)
     const [old, ...others] = await startLed(members, STUBBORN)
+    // Only Raft is to be so patient. The broker keeps its usual limits.
+    Object.defineProperty(old.store, 'electionTimeoutMs', { value: 1000 })
     const topic = await create(old.address, 'topic')
     await until(
       'broker 1 has the log',

@@ -28,6 +28,8 @@ test('a deposed coordinator serves no fenced producer, and no old offset', TIMEO
       return members.start(i + 1, { metastore: { ...metastore, shards: 1 } })
     }),
   )
+  // Only Raft is to be so patient. The broker keeps its usual limits.
+  Object.defineProperty(old.store, 'electionTimeoutMs', { value: 1000 })
   const leads = (): boolean => old.store.leaderOf(0)?.nodeId === 1
   await until(leads)
   await create(old.address, 'orders', 2)

@@ -131,7 +131,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   {
     rule: 'the row of a run is shipped to the bucket',
     file: 'broker/src/log/upload/run-ids.ts',
-    find: 'this.#store.shipTail({ shard, timeoutMs: DEADLINE_MS })',
+    find: 'this.#store.shipTail({ shard, timeoutMs })',
     replacement: 'Promise.resolve()',
     test: ['broker/test/log/runs.test.ts', 'each object is shipped by name before its commit'],
   },
