@@ -45,6 +45,10 @@ export async function roundTrips(settings: Settings): Promise<Figures> {
     const calls = {
       commit: (i: number) => cluster.commit(member, ids[i]),
       'id and commit': async () => await cluster.commit(member, await cluster.newId(member)),
+      ...(cluster instanceof WaymarkCluster && {
+        'reserved id and commit': async () =>
+          await cluster.commit(member, await cluster.call(member, 'reservedId')),
+      }),
       read: async () => assert.ok(await cluster.has(member, 'first')),
     }
     for (const [name, call] of Object.entries(calls)) {

@@ -18,6 +18,6 @@ test('each workload has its figures, and no call beats the delay', { skip }, asy
   assert.deepEqual(Object.keys(casesOf(figures)), workloads)
   assert.deepEqual(targetsWithoutValue(figures), [])
   const { 'round trip, ms': roundTripMs, ...calls } = figures[0].details ?? {}
-  assert.equal(Object.keys(calls).length, 6)
+  assert.equal(Object.keys(calls).length, 8)
   for (const [call, trips] of Object.entries(calls)) assert.ok(trips * roundTripMs > 90, call)
 })

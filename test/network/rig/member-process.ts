@@ -42,6 +42,7 @@ const CALLS = {
     store.records('rows').put(partitionIn(shard), key, randomBytes(sizeBytes)),
   has: async (key: string) => Boolean(await store.records('rows').get(partitionIn(0), key)),
   newId: () => store.objectBuilder().objectFor(partitionIn(0)),
+  reservedId: () => store.objectBuilder({ reserve: 100 }).objectFor(partitionIn(0)),
   newIds: (count: number) => store.preregisterObjects(partitionIn(0), count),
   async commit(objectId: string, offset: number) {
     const topicPartition = partitionIn(0)
