@@ -1,6 +1,7 @@
 /** Writes the figures into the pages, each block between the markers that have its name. */
 import { BROKER_BLOCKS } from './broker-blocks.ts'
 import type { Blocks } from './markdown.ts'
+import { NETWORK_BLOCKS } from './network-blocks.ts'
 import type { AllResults } from './results.ts'
 import { STORE_BLOCKS } from './store-blocks.ts'
 
@@ -10,12 +11,13 @@ const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
 export const BLOCKS: Blocks = {
   ...STORE_BLOCKS,
   ...BROKER_BLOCKS,
+  ...NETWORK_BLOCKS,
   'set-up'(results) {
     const heads = Object.values(results).map(({ head }) => head)
     const peers = Object.entries(Object.assign({}, ...heads.map(({ peers }) => peers)))
     const versions = peers.map(peer => peer.join(' ')).join(', ')
     const [{ version, machine }] = heads
-    return `All figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
+    return `Unless a section says otherwise, figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
   },
 }
 
