@@ -56,11 +56,7 @@ function headlines(results: AllResults): string {
     rough(cpuUs(scale.of('uniform', sized(millions, LOOKUPS.sync))), 'µs'),
     `lmdb: ${rough(cpuUs(scale.of('uniform', sized(millions), LMDB)), 'µs')}`,
   ]
-  // lmdb's better figure, since beside three nodes it shares the cores with their heartbeats.
-  const lmdbUs = Math.min(
-    cpuUs(cluster.of('linearizable', '', LMDB)),
-    cpuUs(scale.of('uniform', sized(0.3), LMDB)),
-  )
+  const lmdbUs = cpuUs(cluster.of('linearizable', '', LMDB))
   const replicated = (how: string, workload: string, ending: string): string[] => [
     `CPU time of a lookup among 32 000 extents, 64 callers, on the leader of three nodes, ${how}`,
     rough(cpuUs(cluster.of(workload, `${ending}, on the leader`)), 'µs'),
