@@ -12,7 +12,7 @@ export interface ObjectBuilderOptions {
    * Takes ids from a stock of up to this many for each shard, 1 to 10 000, so that objectFor() need
    * not wait for a write. All builders of a store share its stocks, and an attached store has its
    * own. A stock is refilled when half of it is gone, so choose at least twice the number of
-   * commits that a shard has in flight.
+   * commits that a shard has in flight. Refills follow the store's option `overload`.
    *
    * An id is never given twice, and has at least half of this node's `preregistrationTtlMs` left.
    * Give all members the same value, since the leader's decides. Ids stay valid through a failover.

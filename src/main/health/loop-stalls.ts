@@ -44,7 +44,7 @@ export class LoopStalls {
     this.#logger.warn(
       unreported,
       `the event loop of this node was blocked for ${durationText(unreported.stallMs)}, so other ` +
-        'nodes may take over its shards: look for synchronous work, or a paused or throttled process',
+        'nodes may take over its shards: look for synchronous work, or a paused process',
     )
   }
 }
