@@ -9,6 +9,8 @@ const LAST_ANSWERS_MS = 100
 interface Asked {
   readonly member: number
   readonly sentMs: number
+  /** An operation may take long on a healthy member, so its age shows no silence. */
+  readonly isOperation: boolean
   readonly reject: (error: Error) => void
 }
 
@@ -23,9 +25,9 @@ export class AskedMembers {
   }
 
   /** Settles as `request` does, unless giveUpOnOthers() comes first. */
-  wait<T>(member: number, request: Promise<T>): Promise<T> {
+  wait<T>(member: number, request: Promise<T>, isOperation: boolean): Promise<T> {
     return new Promise((resolve, reject) => {
-      const asked: Asked = { member, sentMs: clock.monotonicMs(), reject }
+      const asked: Asked = { member, sentMs: clock.monotonicMs(), isOperation, reject }
       this.#asked.add(asked)
       request.finally(() => this.#asked.delete(asked)).then(resolve, reject)
     })
@@ -33,7 +35,7 @@ export class AskedMembers {
 
   /**
    * Requests to all members but the new leader soon fail with INDETERMINATE.
-   * @param patienceMs they are kept while the oldest of them is younger than this
+   * @param patienceMs they are kept while their oldest read or write is younger than this
    */
   giveUpOnOthers(leader: number, patienceMs: number): void {
     clock.clear(this.#givingUp)
@@ -41,7 +43,8 @@ export class AskedMembers {
     const giveUp = (): void => {
       if (this.#givingUp !== timer) return
       const others = [...this.#asked].filter(({ member }) => member !== leader)
-      if (others.length > 0 && clock.monotonicMs() < others[0].sentMs + patienceMs) {
+      const oldest = others.find(({ isOperation }) => !isOperation)
+      if (oldest !== undefined && clock.monotonicMs() < oldest.sentMs + patienceMs) {
         this.giveUpOnOthers(leader, patienceMs)
         return
       }

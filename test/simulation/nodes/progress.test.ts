@@ -10,10 +10,16 @@ import { simulateSlowNodes } from './slow-play.ts'
 
 /** Six consecutive seeds have every kind of condition. */
 const SEEDS = seedCount('WAYMARK_SLOW_SIM_SEEDS', 30)
+/**
+ * They fail if a probe repeats its entries (1), if heartbeats wait behind a burst (1 and 7), if a
+ * read's overdue question is forgotten (24), and if a former leader is given up too soon (1110).
+ */
+const FAILED_BEFORE = [1, 7, 24, 1110]
 
 test(`${SEEDS} slow clusters finish their calls, catch up and keep their leaders`, () =>
   runSeeds({
     count: SEEDS,
+    failedBefore: FAILED_BEFORE,
     least: { writes: 5, reads: 10, changes: 0.5 },
     run: seed => simulateSlowNodes(seed),
   }))
