@@ -144,3 +144,17 @@ test('small reads ahead do not push each other out of a small cache', () => {
   while (pieces.hasRoomAhead(100)) read(100, true)
   assert.equal(ends.length, 10)
 })
+
+test('a small range is not copied into a second buffer, and a large one gets a lease', async t => {
+  const buffers = newBuffers()
+  const leases = t.mock.method(buffers, 'lease').mock
+  const get: Metastore['objects']['get'] = async (_, range, options) =>
+    options?.into ?? new Uint8Array(range?.sizeBytes ?? 0)
+  const pieces = new PieceCache({ objects: { get } } as unknown as Metastore, MIB, buffers)
+  const read = (sizeBytes: number): Promise<Buffer> =>
+    pieces.read({ objectId: 'object', position: 0, sizeBytes }, TOPIC_ID, false).reading
+  assert.equal((await read(100)).length, 100)
+  assert.equal(leases.callCount(), 0)
+  assert.equal((await read(64 * KIB)).length, 64 * KIB)
+  assert.equal(leases.callCount(), 1)
+})

@@ -76,13 +76,16 @@ export function rangeWithin(
   sizeBytes: number,
   { offset = 0, length = Number.MAX_SAFE_INTEGER }: GetOptions,
 ): { start: number; end: number } {
-  for (const [name, value] of Object.entries({ offset, length })) {
-    if (!Number.isSafeInteger(value) || value < 0) {
-      throw invalidRequest(`${name} must be a whole number from 0, not ${value}`)
-    }
-  }
+  checkWhole('offset', offset)
+  checkWhole('length', length)
   const start = Math.min(offset, sizeBytes)
   return { start, end: start + Math.min(length, sizeBytes - start) }
+}
+
+function checkWhole(name: string, value: number): void {
+  if (!Number.isSafeInteger(value) || value < 0) {
+    throw invalidRequest(`${name} must be a whole number from 0, not ${value}`)
+  }
 }
 
 export function pageLimit({ limit = LIST_LIMIT_MAX }: ListOptions): number {

@@ -30,13 +30,21 @@ export interface OpenFile {
 type Written = { bytesWritten: number }
 type Read = { bytesRead: number }
 
-/** A part of node:fs/promises. */
+/** A part of node:fs/promises, and a shortcut that only blocking calls have. */
 export interface FileCalls {
   open(path: string, flags: string): Promise<OpenFile>
   link(from: string, to: string): Promise<void>
   rename(from: string, to: string): Promise<void>
   unlink(path: string): Promise<void>
+  /**
+   * Reads a small range in one step, without a stat() or a promise.
+   * @returns undefined unless it got the whole range: the caller then finds the cause with open()
+   */
+  tryRead?(path: string, position: number, length: number): Uint8Array | undefined
 }
+
+/** tryRead() allocates the whole range without knowing the size of the file. */
+const TRIED_BYTES_MAX = 256 * 1024
 
 class BlockingFile implements OpenFile {
   readonly fd: number
@@ -66,6 +74,23 @@ class BlockingFile implements OpenFile {
   }
 }
 
+function tryRead(path: string, position: number, length: number): Uint8Array | undefined {
+  // An empty read would succeed on a directory too.
+  if (length === 0 || length > TRIED_BYTES_MAX) return undefined
+  try {
+    const fd = openSync(path, 'r')
+    try {
+      const bytes = new Uint8Array(length)
+      return readSync(fd, bytes, 0, length, position) === length ? bytes : undefined
+    } finally {
+      closeSync(fd)
+    }
+  } catch {
+    // The caller's own attempt meets the same error, and reports it.
+    return undefined
+  }
+}
+
 /** These block the calling thread, and no signal or time limit can end them. */
 export const BLOCKING_CALLS: FileCalls = {
   open: HAS_PERMISSION_MODEL
@@ -74,4 +99,5 @@ export const BLOCKING_CALLS: FileCalls = {
   link: async (from, to) => linkSync(from, to),
   rename: async (from, to) => renameSync(from, to),
   unlink: async path => unlinkSync(path),
+  tryRead,
 }

@@ -114,3 +114,33 @@ test('files are synced before they get their names, and their directory once aft
   assert.deepEqual(steps, ['sync file', 'sync file', 'link', 'link', 'sync object'])
   assert.equal(requests, 0)
 })
+
+test('a small range is read in one step, without a file handle', async t => {
+  const open = t.mock.fn(BLOCKING_CALLS.open)
+  const store = new DirectoryObjectStore(await newRoot(t), { ...BLOCKING_CALLS, open })
+  await store.put('object/a', Uint8Array.of(1, 2, 3))
+  open.mock.resetCalls()
+  const outcome = await transferSmall(store, { key: 'object/a', offset: 1, length: 2 })
+  assert.deepEqual(outcome, Uint8Array.of(2, 3))
+  assert.equal(open.mock.callCount(), 0)
+})
+
+test('blocking gets have the results and errors of other gets', async t => {
+  const root = await newRoot(t)
+  const plain = new DirectoryObjectStore(root)
+  const blocking = new DirectoryObjectStore(root, BLOCKING_CALLS)
+  await plain.put('object/a', Uint8Array.of(1, 2, 3))
+  for (const key of ['object/a', 'object/none', 'object', 'object/a/below']) {
+    for (const offset of [0, 2, 3, 2 ** 40]) {
+      for (const length of [0, 1, 3, 4, 2 ** 40]) {
+        const range = { offset, length }
+        assert.deepEqual(await blocking.get(key, range), await plain.get(key, range))
+      }
+    }
+  }
+  const signal = AbortSignal.abort()
+  await assert.rejects(blocking.get('object/a', { length: 1, signal }), { name: 'AbortError' })
+  await assert.rejects(blocking.get('object/a', { offset: -1, length: 1 }), /offset must be/)
+  await rm(root, { recursive: true })
+  await assert.rejects(blocking.get('object/a', { length: 1 }), { code: 'UNAVAILABLE' })
+})
