@@ -80,7 +80,9 @@ export class FollowedShard {
   }
 
   #catchUp(): Promise<void> {
-    return this.#parts.store.catchUp(this.shard, { signal: this.#end.signal })
+    const { store } = this.#parts
+    const timeoutMs = 2 * store.electionTimeoutMs
+    return store.catchUp(this.shard, { signal: this.#end.signal, timeoutMs })
   }
 
   /** Wakes the fetches of the partitions that have changed, after each write to the shard. */

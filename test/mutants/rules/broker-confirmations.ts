@@ -7,9 +7,9 @@ const DEPOSED = 'broker/test/round-trips/deposed-coordinator.test.ts'
 
 export const BROKER_CONFIRMATION_MUTANTS: readonly Mutant[] = [
   {
-    rule: 'a shipment confirms its leader unless it may be stale',
+    rule: 'a shipment confirms its leader unless it covers only the replica',
     file: 'src/main/api/metastore.ts',
-    find: "consistency === 'stale'",
+    find: "scope === 'replica'",
     replacement: 'true',
     test: ['test/store/cluster/ship-tail.test.ts', 'confirms neither a shipment'],
   },

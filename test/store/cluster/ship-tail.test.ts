@@ -83,11 +83,13 @@ test("a stale shipment has this node's writes, and its leader needs no other mem
   const [leader, follower] = [cluster.node(1), cluster.node(2)]
   const { clusterId } = leader
   const stale = { consistency: 'stale', timeoutMs: 50_000 } as const
-  await assert.rejects(leader.shipTail({ consistency: 'leader' as never }), /consistency/)
+  await assert.rejects(leader.shipTail({ scope: 'leader' as never }), /scope/)
   await leadBy(leader, 1)
+  // Programs pass the options of their reads, which this call ignores.
+  await leader.shipTail({ ...stale, consistency: 'leader' } as object)
   await put(leader, 'followed')
   await until(() => follower.records('k').get(TP, 'followed', stale))
-  await follower.shipTail(stale)
+  await follower.shipTail({ scope: 'replica', timeoutMs: 50_000 })
   await using replica = await ReadReplica.open({ ...elsewhere(cluster), clusterId })
   assert.ok(await replica.records('k').get(TP, 'followed'))
 
@@ -97,7 +99,9 @@ test("a stale shipment has this node's writes, and its leader needs no other mem
     await leadBy(leader, 1)
     await put(leader, 'led')
     cluster.network.cutOff(1)
-    const [{ status }] = await Promise.allSettled([leader.shipTail({ ...stale, timeoutMs: 3000 })])
+    const [{ status }] = await Promise.allSettled([
+      leader.shipTail({ scope: 'replica', timeoutMs: 3000 }),
+    ])
     return status === 'fulfilled'
   })
   await using restored = await Metastore.restore({ ...elsewhere(cluster), from: { clusterId } })
