@@ -70,7 +70,14 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
     journal.note(`${new Date().toISOString()}: seed ${seed}, ${settings.bucket}, in ${directory}`)
     await using bucket = await openBucket(settings.bucket, directory)
     const workers = workersOf(seed)
-    await using cluster = await ChaosCluster.start({ directory, bucket, journal, workers })
+    const execArgv = ['--import', import.meta.resolve('./lag-preload.js')]
+    await using cluster = await ChaosCluster.start({
+      directory,
+      bucket,
+      journal,
+      workers,
+      execArgv,
+    })
     const { shards } = await cluster.insist('overview', {})
     counts.add('workers of each broker', Math.min(workers, shards.length))
     const run = new Run({ cluster, journal, directory, counts }, settings)

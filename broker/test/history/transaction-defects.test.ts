@@ -9,6 +9,7 @@ import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { lagLedgers } from '../support/lagging-ledger.ts'
 import type { Finding, TransactionFindingKind } from './findings.ts'
 import { type Answering, type Args, removeBatch, spoil } from './spoiling.ts'
 import { checkTransactions } from './transaction-check.ts'
@@ -186,6 +187,12 @@ for (const [i, { kind, name, build, also = [] }] of DEFECTS.entries()) {
 }
 
 for (const protocol of ['old', 'KIP-890'] as const) {
+  test(`nothing is found with a coordinator whose replica lags: ${protocol}`, TIMEOUT, async () => {
+    using lag = lagLedgers()
+    assert.deepEqual(checkTransactions(await play(`lag-${protocol}`, protocol), []).findings, [])
+    assert.ok(lag.outdated > 0)
+  })
+
   test(`nothing is found of a sound broker that loses answers: ${protocol}`, TIMEOUT, async t => {
     using lost = broker.fault({ api: 'EndTxn', drop: 'answer', times: 3 })
     const events = await play(protocol, protocol)
