@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Kafka clients that npm does not have, and Apache Kafka for its client and its tools.
+# Installs the Kafka clients that npm ci does not, and Apache Kafka for its client and its tools.
 # Streams, Connect, MirrorMaker and Debezium too. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
 # Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get with its package lists.
 # The parts are installed side by side, and again only when their sources have changed.
@@ -48,6 +48,12 @@ install_python() {
     --only-binary :all: --requirement $here/requirements.txt
 }
 
+# These need a newer Node than the project does, so package.json cannot have them.
+install_node() {
+  xargs npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel error \
+    <$here/node-packages.txt
+}
+
 # part NAME SOURCE...
 part() {
   local folder=$home/clients/$1 checksums
@@ -77,6 +83,8 @@ jobs[Java]=$!
 jobs[Go]=$!
 part python $here/requirements.txt &
 jobs[Python]=$!
+part node $here/node-packages.txt &
+jobs[Node]=$!
 
 status=0
 for language in "${!jobs[@]}"; do

@@ -106,7 +106,7 @@ export class ApacheKafka implements AsyncDisposable {
     return child
   }
 
-  /** Stops a single node in order, and starts it on the same disk and port. @throws as start() */
+  /** Stops this node gracefully, and starts it on the same disk and port. @throws as start() */
   async restart(): Promise<void> {
     this.#child.kill('SIGTERM')
     await this.#exited
