@@ -21,7 +21,14 @@ for (const [what, wallMs, monotonicMs] of [
     const home = { shard: 0, preregisterObjects }
     const store = { shardCount: 1, route: () => ({ shard: 0 }), partition: () => home }
     const fence = new Fence(0, 1)
-    const run = { shard: 0, fence, isRestorable: false, dropped: undefined, fail: assert.ifError }
+    const run = {
+      shard: 0,
+      fence,
+      isRestorable: false,
+      dropped: undefined,
+      patienceMs: 10_000,
+      fail: assert.ifError,
+    }
     const ids = new RunIds(store as unknown as Metastore, run)
     const put = () => ids.take().id
     assert.deepEqual([await put(), await put()], ['stock 1', 'stock 1'])

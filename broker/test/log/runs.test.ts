@@ -109,7 +109,14 @@ test('a run that has ended does not replace the row of its successor', async () 
   const { store } = storage
   // Both runs have the same term, so the fence refuses neither.
   const fence = new Fence(0, store.leaderOf(0)?.term as number)
-  const run = { shard: 0, fence, isRestorable: true, dropped: undefined, fail() {} }
+  const run = {
+    shard: 0,
+    fence,
+    isRestorable: true,
+    dropped: undefined,
+    patienceMs: 10_000,
+    fail() {},
+  }
   await new RunIds(store, run).begin()
   const named = await namedIds(store)
   const ended = { ...run, dropped: undefined as Error | undefined }
