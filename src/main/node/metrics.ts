@@ -160,11 +160,13 @@ export class Metrics {
   }
 
   #addNetwork(): void {
-    const { roundTrips } = this.#node.clusterNode.health
-    const tripHelp = 'The median of the last five round trips to a member that responds'
-    this.#scraped('gauge', 'waymark_member_round_trip_seconds', tripHelp, ['member'], () =>
-      roundTrips.list().map(({ nodeId, roundTripMs }) => [roundTripMs / 1000, nodeId]),
-    )
+    const { health, nodeId } = this.#node.clusterNode
+    const tripHelp =
+      'The median of the last five round trips to a member that responds; 0 for this node'
+    this.#scraped('gauge', 'waymark_member_round_trip_seconds', tripHelp, ['member'], () => [
+      [0, nodeId],
+      ...health.roundTrips.list().map((trip): Sample => [trip.roundTripMs / 1000, trip.nodeId]),
+    ])
     const help = 'Connections between members that were rejected or broken'
     this.#scraped('counter', 'waymark_network_incidents_total', help, ['incident'], () =>
       Object.entries(this.#status.network?.incidents ?? {}).map(([name, count]) => [count, name]),

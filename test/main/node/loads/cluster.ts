@@ -99,11 +99,11 @@ export const CLUSTER_LOADS: readonly KnownLoad[] = [
       const [first, trips] = [cluster.node(1), 'member_round_trip_seconds']
       const reaching = (members: string) =>
         scrape.when(first, now => String(Object.keys(now.by('member', trips))) === members)
-      const before = await reaching('2,3')
+      const before = await reaching('1,2,3')
       expectBetween(before.sum(trips, { member: '2' }), 1e-6, seconds())
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400)
       await cluster.close(3)
-      const after = await reaching('2')
+      const after = await reaching('1,2')
       expectBetween(after.added(before, 'event_loop_stalls_total'), 1, seconds() / 0.15)
       expectBetween(after.added(before, 'event_loop_stalled_seconds_total'), 0.35, seconds())
     },
