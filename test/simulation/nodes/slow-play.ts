@@ -177,7 +177,11 @@ class SlowPlay implements Record<Scene, () => Promise<void>> {
     }
     begin(stage, leader, burst(0, this.#burstBytes, BULK_BYTES))
     if (failure === 'loses large packets') {
-      stage.tcp.cut = (from, _, bytes) => from === leader.id && bytes > PACKET_BYTES_MAX
+      let lost = 0
+      stage.tcp.cut = (from, _, bytes) =>
+        from === leader.id && bytes > PACKET_BYTES_MAX && ++lost > 0
+      // The burst may first wait for a slow bucket, and until then the leader has not failed.
+      await until(stage, () => (lost > 0 ? '' : 'no packet is lost'))
     } else {
       await stage.pass(this.#timeoutMs / 2)
       this.#cutOff(leader)
