@@ -38,7 +38,8 @@ export const SENDERS: Record<string, (brokers: string[]) => Promise<Sender>> = {
   },
   async '@platformatic/kafka'(bootstrapBrokers) {
     const { Producer, stringSerializers: serializers } = platformatic()
-    const producer = new Producer({ clientId: 'sender', bootstrapBrokers, serializers })
+    // With the client's default of acks=1, Apache Kafka loses records when a leader moves.
+    const producer = new Producer({ clientId: 'sender', bootstrapBrokers, serializers, acks: -1 })
     return {
       send: all => producer.send({ messages: all.map(one => ({ topic: TOPIC, ...one })) }),
       [Symbol.asyncDispose]: () => producer.close(),
