@@ -38,10 +38,11 @@ export const SENDERS: Record<string, (brokers: string[]) => Promise<Sender>> = {
   },
   async '@platformatic/kafka'(bootstrapBrokers) {
     const { Producer, stringSerializers: serializers } = platformatic()
-    // With the client's default of acks=1, Apache Kafka loses records when a leader moves.
-    const producer = new Producer({ clientId: 'sender', bootstrapBrokers, serializers, acks: -1 })
+    const producer = new Producer({ clientId: 'sender', bootstrapBrokers, serializers })
     return {
-      send: all => producer.send({ messages: all.map(one => ({ topic: TOPIC, ...one })) }),
+      // The default is acks=1, with which Apache Kafka loses records. The constructor's is ignored.
+      send: all =>
+        producer.send({ acks: -1, messages: all.map(one => ({ topic: TOPIC, ...one })) }),
       [Symbol.asyncDispose]: () => producer.close(),
     }
   },
