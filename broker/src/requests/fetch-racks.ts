@@ -1,27 +1,18 @@
 /** The steps of a Fetch that names its consumer's rack. follower/follower.ts has the invariants. */
 
 import { mapConcurrent } from 'waymark/internal'
-import { filtering, IN_WINDOW, inTurns, type Walk } from '../base/in-slices.ts'
+import { IN_WINDOW, inTurns, type Walk } from '../base/in-slices.ts'
 import { brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { Position } from '../follower/failed-reads.ts'
 import type { FollowedShard } from '../follower/followed-shard.ts'
 import type { Follower } from '../follower/follower.ts'
 import { FollowerLog } from '../follower/follower-log.ts'
-import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Client } from './context.ts'
 import type { Reading } from './fetch-reading.ts'
 import { hasPartition, refusalOf } from './partitions.ts'
-
-/** The only version with a rack that kafkajs and librdkafka 2.0 speak. */
-const FIRST_RACK_VERSION = 11
-
-type Outcome = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
-
-/** The connections whose last refusal was NOT_LEADER_OR_FOLLOWER. */
-const refusedOnce = new WeakSet<object>()
 
 /** Marks the partitions that this broker serves as a follower, or leaves to one. */
 export async function chooseBrokers(
@@ -136,52 +127,4 @@ function isBeyondEnd(
   return (
     errorCode === ERROR.NONE && log instanceof FollowerLog && wanted.fetchOffset > log.committed
   )
-}
-
-/**
- * kafkajs asks a follower that has refused it again and again, for minutes. It does go to a broker
- * that an answer prefers, so every second refusal on a connection names another replica instead.
- * After a failed read the first one does, since a second attempt may stall again.
- */
-export function* sendBack(
-  broker: BrokerContext,
-  client: Client,
-  connection: object,
-  { responses }: ResponseOf<'Fetch'>,
-): Walk {
-  if (client.version !== FIRST_RACK_VERSION) return
-  const refused: { topic: Topic | undefined; outcome: Outcome }[] = []
-  let hasFailed = false
-  for (const { topic: name, partitions } of responses) {
-    const topic = broker.topics.get(name)
-    for (const outcome of yield* filtering(partitions, isRefused)) {
-      refused.push({ topic, outcome })
-      const place = topic && { topicId: topic.topicId, partition: outcome.partitionIndex }
-      if (place && broker.follower?.failures.has(place)) hasFailed = true
-      yield
-    }
-    yield
-  }
-  if (refused.length === 0) return
-  if (!refusedOnce.delete(connection) && !hasFailed) return void refusedOnce.add(connection)
-  const { store, nodeId } = broker
-  const replicas = new Replicas(broker)
-  const others = brokersOf(broker, client.listener).filter(other => other.nodeId !== nodeId)
-  for (const { topic, outcome } of refused) {
-    yield
-    const partition = outcome.partitionIndex
-    if (!hasPartition(topic, partition)) continue
-    const shard = store.shardOf({ topicId: topic.topicId, partition })
-    const listed = replicas
-      .of(topic, partition, shard)
-      .filter(id => others.some(other => other.nodeId === id))
-    // A broker that is cut off knows no leader. The next replica sends the consumer on.
-    const target = store.leaderOf(shard)?.nodeId ?? listed[0]
-    if (!listed.includes(target)) continue
-    Object.assign(outcome, { errorCode: ERROR.NONE, preferredReadReplica: target })
-  }
-}
-
-function isRefused({ errorCode }: Outcome): boolean {
-  return errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
 }

@@ -38,6 +38,7 @@ import {
   openLog,
   type Reading,
 } from './fetch-reading.ts'
+import { untilHandedOver } from './fetch-redirects.ts'
 import { refusalOf } from './partitions.ts'
 
 /** The limit of an answer, whatever the client asks for. */
@@ -105,7 +106,10 @@ export async function readUntilEnough(
       const waitMs = session?.hasWoken ? 0 : Math.max(0, deadline - clock.monotonicMs())
       const marked = await watch.changes(Math.min(waitMs, CLIENT_CHECK_MS))
       marked?.sort((a, b) => a.rank - b.rank)
-      changed = await inTurns(filtering(marked ?? readings, hasChanged))
+      const handover = untilHandedOver(broker, client)
+      if (handover !== undefined) await handover
+      const suspects = handover === undefined ? (marked ?? readings) : readings
+      changed = await inTurns(filtering(suspects, hasChanged))
       if (!session?.hasWoken) continue
       const woken = await addWoken(session)
       const readable = await inTurns(filtering(woken, hasChanged))

@@ -1,6 +1,6 @@
 /**
  * The outermost step of a Fetch: begins, continues and ends fetch sessions (KIP-227), with the ids,
- * epochs and error codes of Apache Kafka.
+ * epochs and error codes of Apache Kafka, except for a repeated epoch.
  *
  *   epoch  -1   a full fetch, which ends the session that it names
  *   epoch   0   a full fetch, which begins a session if there is room
@@ -15,6 +15,7 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { type Conditions, FetchSession } from '../sessions/fetch-session.ts'
 import type { FetchSessions } from '../sessions/fetch-sessions.ts'
+import { untilHandedOver } from './fetch-redirects.ts'
 import { READ_COMMITTED, TOPIC_IDS_FROM } from './partitions.ts'
 import type { Answering, Request } from './request.ts'
 
@@ -32,6 +33,14 @@ export function inSession(
   next: FetchNext,
   hasFaults: boolean,
 ): Answering<Answer> {
+  // All partitions of a session are due after a handover.
+  const handover = untilHandedOver(request.broker, request.client)
+  return (
+    handover?.then(() => byEpoch(request, next, hasFaults)) ?? byEpoch(request, next, hasFaults)
+  )
+}
+
+function byEpoch(request: FetchRequest, next: FetchNext, hasFaults: boolean): Answering<Answer> {
   const { broker, content, client, connection } = request
   const { sessionId, sessionEpoch } = content
   const sessions = broker.fetchSessions
@@ -45,7 +54,10 @@ export function inSession(
     return refuse(request, next, ERROR.FETCH_SESSION_ID_NOT_FOUND)
   }
   if (sessionEpoch !== session.epoch) {
-    return refuse(request, next, ERROR.INVALID_FETCH_SESSION_EPOCH)
+    // After a leader has moved, @platformatic/kafka sends its retries beside another fetch of the
+    // session. An error would end its stream. An empty response without a session ends the retries.
+    const isRepeated = sessionEpoch === session.epoch - 1
+    return refuse(request, next, isRepeated ? ERROR.NONE : ERROR.INVALID_FETCH_SESSION_EPOCH)
   }
   if (session.hasTopicIds !== client.version >= TOPIC_IDS_FROM) {
     return refuse(request, next, ERROR.FETCH_SESSION_TOPIC_ID_ERROR)

@@ -209,6 +209,18 @@ test('ids, epochs and topic ids are checked, and no other connection finds a ses
   await sessionsOf(broker, 0)
 })
 
+test('the second of two fetches with one epoch gets nothing, and no error', async () => {
+  await using broker = await Broker.start({ topics: { a: { partitions: 4 } } })
+  using consumer = await quiet(broker)
+  const { id: sessionId, epoch: sessionEpoch } = consumer.session
+  await consumer.poll()
+  await broker.produce('a', [{ value: 'tea', partition: 2 }])
+  const second = await consumer.send({ sessionId, sessionEpoch, topics: [] })
+  assert.deepEqual([second.errorCode, second.sessionId, second.responses], [ERROR.NONE, 0, []])
+  await consumer.poll()
+  assert.deepEqual([consumer.named, consumer.session.id], [['a-2'], sessionId])
+})
+
 test('beyond their memory, clients get full fetches', async () => {
   const options = { topics: { a: { partitions: 400 } }, fetchSessionBytesMax: 100_000 }
   await using broker = await Broker.start(options)

@@ -48,6 +48,11 @@ export const SENDERS: Record<string, (brokers: string[]) => Promise<Sender>> = {
   },
 }
 
+function causesOf(error: Error & { errors?: Error[]; apiId?: string }): string {
+  const causes = error.errors?.map(causesOf).join(', ')
+  return error.apiId ?? (causes ? `${error.message} (${causes})` : error.message)
+}
+
 /** A consumer of @platformatic/kafka that starts again at its committed offsets after an error. */
 export class RestartedConsumer implements AsyncDisposable {
   readonly values = new Set<string>()
@@ -71,7 +76,7 @@ export class RestartedConsumer implements AsyncDisposable {
         this.#stream = stream
         if (!this.#isOver) for await (const { value } of stream) this.values.add(value)
       } catch (error) {
-        this.errors.push((error as Error).message)
+        this.errors.push(causesOf(error as Error))
       }
       await Promise.allSettled([consumer.close(true)])
     }

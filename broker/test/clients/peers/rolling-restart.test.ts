@@ -19,6 +19,8 @@ import { kafkaOf, RestartedConsumer, SENDERS, TOPIC } from './node-clients.ts'
 import { whyNoPart } from './peer-clients.ts'
 
 const PARTITIONS = 12
+/** Outlasts the retries of @platformatic/kafka. */
+const DOWNTIME_MS = 4000
 const skip = process.version.startsWith('v20.')
   ? 'the current @platformatic/kafka needs Node 22'
   : skipFor(whyNoPart('@platformatic/kafka', 'node') ?? whyNoKafka())
@@ -80,13 +82,17 @@ async function roll(t: TestContext, brokers: string[], restart: (id: number) => 
   )
 }
 
-test("Node's clients get through a rolling restart", { skip }, async t => {
-  await using cluster = await Broker.startCluster()
-  await roll(t, [...cluster.addresses], async id => {
-    await cluster.stop(id)
-    await cluster.restart(id)
+// With twelve shards, the partitions of a stopping broker go to both others.
+for (const shards of [3, 12]) {
+  test(`Node's clients get through a rolling restart with ${shards} shards`, { skip }, async t => {
+    await using cluster = await Broker.startCluster({ metastore: { shards } })
+    await roll(t, [...cluster.addresses], async id => {
+      await cluster.stop(id)
+      await sleep(DOWNTIME_MS)
+      await cluster.restart(id)
+    })
   })
-})
+}
 
 test('the same remedies work with Apache Kafka', { skip }, async t => {
   const properties = {

@@ -72,6 +72,23 @@ export const OF_READING: readonly Known[] = [
   },
   {
     apis: ['Fetch'],
+    when: "a fetch repeats the epoch of its session's last one",
+    kafka: 'INVALID_FETCH_SESSION_EPOCH',
+    ours: 'responds without partitions and without a session',
+    reason:
+      '@platformatic/kafka does so after a leader has moved, and the error can end its stream',
+    rule: codes(ERROR.INVALID_FETCH_SESSION_EPOCH, ERROR.NONE),
+    async example(run) {
+      const how = { from: 13, line: run.line('open') }
+      const request = { ...fetchRequest(await createTopic(run), {}), sessionEpoch: 0 }
+      const { sessionId = 0 } = (await run.ask('Fetch', request, how)) ?? {}
+      const next = { ...request, sessionId, sessionEpoch: 1 }
+      await run.ask('Fetch', next, how)
+      await run.ask('Fetch', next, how)
+    },
+  },
+  {
+    apis: ['Fetch'],
     when: '`lastFetchedEpoch` is set',
     kafka: 'checks whether the logs have diverged',
     ours: 'ignores it',
