@@ -151,7 +151,7 @@ export function checkpointPrefix(clusterId: string): string {
   return `${CLUSTER_PREFIX}${clusterId}/checkpoint/`
 }
 
-/** Of the scratch objects that reserve a name (workers/io/garbage/expired-checkpoints.ts). */
+/** The prefix of the scratch objects that reserve a checkpoint's name (expired-checkpoints.ts). */
 export function checkpointFencePrefix(clusterId: string, name: string): string {
   return `${PROBE_PREFIX}deleting-${clusterId}-${name}~`
 }

@@ -54,7 +54,7 @@ type Received =
   | 'ping'
   | 'pong'
 
-/** What a connection needs of its bypass (bypass.ts). */
+/** The part of a bypass (bypass.ts) that its main connection uses. */
 interface OwnBypass {
   take(socket: Socket, reader: FrameReader): void
   offer(group: number, message: Message): void

@@ -1,4 +1,4 @@
-/** What a scenario can ask of both Waymark and etcd. Member 1 leads shard 0 at the start. */
+/** A cluster of Waymark or etcd, for a scenario. Member 1 leads shard 0 at the start. */
 import { setTimeout as sleep } from 'node:timers/promises'
 
 export const MEMBERS: readonly number[] = [1, 2, 3]

@@ -1,4 +1,4 @@
-/** What the network of `--rtt` means for the figures of a trial. */
+/** The figures of a trial that depend on the network of `--rtt`. */
 import type { CpuTimes } from '../cpu-times.ts'
 import type { NodeFigures } from './bottleneck.ts'
 import { type Latencies, meanOf, type Percentiles, percentilesOf, sum } from './latencies.ts'
@@ -40,7 +40,7 @@ export function networkWaitOf(
   { askedMs, p50Ms }: RoundTrip,
 ): NonNullable<NodeFigures['network']> {
   const calls = loads.flatMap(load => load.calls)
-  // What a measured round trip takes beyond the delay is mostly a wait for a core.
+  // A measured round trip's time beyond the delay is mostly a wait for a core.
   const waitMsOf = (ms: number): number => (ms < askedMs ? 0 : askedMs)
   const waiting = sum(calls.map(one => one.perSecond * meanOf(one.latencies, waitMsOf))) / 1000
   const callers = Math.max(1, sum(loads.map(load => load.callers)))
