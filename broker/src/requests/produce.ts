@@ -9,7 +9,6 @@ import { andThen, IN_STEPS, mapInTurns, STEP_ITEMS } from '../base/in-slices.ts'
 import { TURNS } from '../base/turns.ts'
 import type { WideTurn } from '../log/batch-checks.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
-import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordsError } from '../log/record-checks.ts'
 import type { Candidates, RequestChecks } from '../log/request-checks.ts'
 import type { Claim } from '../log/state/admission.ts'
@@ -228,9 +227,9 @@ async function append(
       recordErrors: [],
       errorMessage: null,
     }
-  } catch (error) {
-    if (!(error instanceof KafkaError)) throw error
-    if (isSentAgain(error.code)) logs.refused.note(client.principal, name, data)
+  } catch (thrown) {
+    if (!(thrown instanceof KafkaError)) throw thrown
+    const error = logs.refused.refuse(client.principal, name, data, thrown)
     const refusal = refusalOf(index, error, WITH_START.has(error.code) ? (log?.start ?? -1) : -1)
     refusals.add('Produce', client, refusal, `${name}-${index}`)
     return refusal

@@ -1,10 +1,11 @@
-/** Goal: no batch of a producer that its partition does not know overtakes a refused one. */
+/** Goal: a batch behind a refused one neither overtakes it, nor ends its producer's epoch. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock } from 'waymark/internal'
 import { Broker } from '../../src/index.ts'
+import { PartitionLog } from '../../src/log/partition-log.ts'
 import { RefusedBatches } from '../../src/log/producers/refused-batches.ts'
-import { ERROR } from '../../src/protocol/errors.ts'
+import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
 import { allow, Guarded } from '../acls/support.ts'
 import { batchBytes, type NewBatch, newBatch } from '../batches.ts'
 import { call, create, send } from '../cluster/calls.ts'
@@ -66,6 +67,23 @@ test('a fault of a test that refuses a batch before its topic exists', async () 
   assert.equal(await codeOf(broker, batchOf(0)), ERROR.NOT_ENOUGH_REPLICAS)
   await create(broker.address, 'orders')
   await expectOrder(broker)
+})
+
+test('a known producer is not out of order behind a batch that met an outage', async t => {
+  const { NONE, NOT_LEADER_OR_FOLLOWER: RETRY, OUT_OF_ORDER_SEQUENCE_NUMBER: GAP } = ERROR
+  const configs = { 'max.message.bytes': '100' }
+  await using broker = await Broker.start({ topics: { orders: { configs } } })
+  assert.equal(await codeOf(broker, batchOf(0)), NONE)
+  const refuse = () => Promise.reject(new KafkaError(RETRY, 'another broker leads'))
+  t.mock.method(PartitionLog.prototype, 'append', refuse, { times: 1 })
+  const codes: number[] = []
+  for (const sequence of [1, 2, 3, 1, 2, 4]) codes.push(await codeOf(broker, batchOf(sequence)))
+  assert.deepEqual(codes, [RETRY, RETRY, RETRY, NONE, NONE, GAP])
+
+  const large = batchOf(3, { values: ['x'.repeat(100)] })
+  assert.equal(await codeOf(broker, large), ERROR.MESSAGE_TOO_LARGE)
+  assert.equal(await codeOf(broker, batchOf(4)), GAP)
+  assert.deepEqual(await valuesOf(broker, 'orders'), ['0', '1', '2'])
 })
 
 test('a broker that does not lead for a moment', async t => {

@@ -9,9 +9,11 @@
  *  2. Of a producer's refused batches in a partition, the earliest counts.
  *  3. Notes are kept by principal, so a client without rights holds up nobody else's producer.
  *  4. When a first batch finds no room, all batches of its principal count as behind one.
+ *  5. A batch behind one that met an outage gets no OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka would
+ *     begin a new epoch, and so duplicate its unacknowledged batches in all partitions.
  */
 import { clock } from 'waymark/internal'
-import { ERROR } from '../../protocol/errors.ts'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../../protocol/record-batch.ts'
 import { isTopicName } from '../../topics/topic-checks.ts'
 
@@ -33,9 +35,13 @@ const SENT_AGAIN: ReadonlySet<number> = new Set([
   ERROR.KAFKA_STORAGE_ERROR,
 ])
 
-export function isSentAgain(errorCode: number): boolean {
-  return SENT_AGAIN.has(errorCode)
-}
+/** These refusals have their cause in the cluster or the bucket, and not in the batch. */
+const OUTAGES: ReadonlySet<number> = new Set([
+  ERROR.NOT_LEADER_OR_FOLLOWER,
+  ERROR.REQUEST_TIMED_OUT,
+  ERROR.NOT_ENOUGH_REPLICAS,
+  ERROR.KAFKA_STORAGE_ERROR,
+])
 
 /** A partition's entry in a Produce request. */
 interface PartitionData {
@@ -45,6 +51,7 @@ interface PartitionData {
 
 interface Note {
   readonly sequence: number
+  readonly isByOutage: boolean
   /** By clock.monotonicMs(). */
   readonly endsAt: number
 }
@@ -55,8 +62,24 @@ export class RefusedBatches {
   /** By principal: its last first batch that has found no room; the oldest first. */
   readonly #unnoted = new Map<string, Note>()
 
+  /** Notes a refusal if the batch will come again. @returns the error for its producer */
+  refuse(principal: string, topic: string, data: PartitionData, error: KafkaError): KafkaError {
+    if (SENT_AGAIN.has(error.code)) this.note(principal, topic, data, OUTAGES.has(error.code))
+    if (error.code !== ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER) return error
+    const batch = new RecordBatch(data.records[0] as Buffer)
+    const note = this.#notes.get(keyOf(principal, topic, data.index, batch))
+    if (!note?.isByOutage || !follows(batch, note)) return error
+    const message = `the producer has yet to retry its batch with sequence ${note.sequence}`
+    return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
+  }
+
   /** The batch was refused. It may be any bytes. */
-  note(principal: string, topic: string, { index, records: [bytes] }: PartitionData): void {
+  note(
+    principal: string,
+    topic: string,
+    { index, records: [bytes] }: PartitionData,
+    isByOutage: boolean = false,
+  ): void {
     if (bytes === undefined || bytes.length < BATCH_HEADER_BYTES || !isTopicName(topic)) return
     const batch = new RecordBatch(bytes as Buffer)
     if (batch.producerId < 0 || batch.baseSequence < 0) return
@@ -65,7 +88,7 @@ export class RefusedBatches {
     const earlier = this.#notes.get(key)
     if (earlier !== undefined && follows(batch, earlier)) return
     const endsAt = clock.monotonicMs() + KEPT_MS
-    const note = { sequence: batch.baseSequence, endsAt }
+    const note = { sequence: batch.baseSequence, isByOutage, endsAt }
     this.#notes.delete(key)
     if (this.#notes.size < NOTES_MAX) this.#notes.set(key, note)
     else if (note.sequence === 0) {
