@@ -9,6 +9,7 @@ import { promisify } from 'node:util'
 import type { Figure } from '../../bench/harness/measure.ts'
 import type { SetUp } from '../../bench/harness/report.ts'
 import { V8_FLAGS } from '../runner/lean.ts'
+import { KAFKAJS_WARNING } from '../support/kafkajs-warning.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../bench/main.js', import.meta.url))
@@ -39,7 +40,7 @@ export async function benchSmall(
   try {
     const own = ['--small', '--directory', runs, '--json', json, '--html', html]
     const { stdout, stderr } = await bench([...args, ...own], env)
-    assert.equal(stderr, '')
+    assert.equal(stderr.replace(KAFKAJS_WARNING, ''), '')
     assert.deepEqual(readdirSync(runs), [])
     return { ...JSON.parse(readFileSync(json, 'utf8')), stdout, html: readFileSync(html, 'utf8') }
   } finally {

@@ -5,6 +5,7 @@
  *
  * Needs Linux on x64, and Debian's wine, wine64, git and binutils.
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -15,6 +16,7 @@ import { Issuer, SigningKey } from '../../../broker/test/tokens/issuer.ts'
 import { mapConcurrent } from '../../../src/internal.ts'
 import { MockS3 } from '../../s3/mock-s3.ts'
 import { issue } from '../../support/authority.ts'
+import { KAFKAJS_WARNING } from '../../support/kafkajs-warning.ts'
 import { projectRoot as root } from '../../support/project-root.ts'
 import { snippetsOf } from '../docs/snippets.ts'
 import type { Order } from './puppet.ts'
@@ -24,8 +26,6 @@ import { WindowsProject } from './windows-project.ts'
 /** Below the checkout, where the package finds its dependencies. */
 const project = join(root, '.build/on-runtimes')
 const LOCKED = /CONFLICT: dataDir .* is open in another process/
-/** The request queue of kafkajs sets a timer to minus Date.now(). */
-const KAFKAJS_WARNING = /^.*TimeoutNegativeWarning: -\d{13} .*\n.*\n(\(Use .*\n)?/m
 
 /** A process of puppet.ts. */
 class Puppet {
