@@ -22,7 +22,7 @@ const MIB = 1024 * 1024
 test('the advised memoryBytesMax is the greatest that fits', () => {
   const warningOf = (mib: number, limitMib: number, given = {}): string | undefined =>
     memoryWarning(mib * MIB, sharesOf(mib * MIB, given), limitMib * MIB)
-  for (const limitMib of [300, 512, 1024, 1700]) {
+  for (const limitMib of [400, 512, 1024, 1700]) {
     const mib = Number(/\((\d+) MiB\)$/.exec(warningOf(1024, limitMib) ?? '')?.[1])
     assert.equal(warningOf(mib, limitMib), undefined)
     assert.notEqual(warningOf(mib + 1, limitMib), undefined)
@@ -44,7 +44,10 @@ test('a broker in memory warns under a limit of 512 MiB, and syncs nothing', asy
   const logger = new LogLines()
   const broker = await Broker.start({ logger, topics: { orders: { records: [{ value: 'tea' }] } } })
   await broker.close()
-  assert.equal(logger.matching(/537 MB .* memoryBytesMax to 224395264 \(214 MiB\)$/).length, 1)
+  const advice = /^v2[0-3]/.test(process.version)
+    ? /537 MB .* memoryBytesMax to 224395264 \(214 MiB\)$/
+    : /537 MB .* memoryBytesMax to 157286400 \(150 MiB\)$/
+  assert.equal(logger.matching(advice).length, 1)
   assert.deepEqual(
     syncs.map(({ mock }) => mock.callCount()),
     [0, 0, 0],

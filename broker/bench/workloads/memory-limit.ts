@@ -8,7 +8,7 @@ import { MemoryLoads, residentBytesMax } from '../clients/memory-loads.ts'
 import type { BenchContext, Variant } from '../context.ts'
 
 const MIB = 1024 * 1024
-const OF_BOUND = 'times 1.5 limits + 200 MB'
+const OF_BOUND = 'times the documented bound'
 /** The loads of one process follow each other, so each finds the caches full. */
 const RUNS = [
   ['directory', ['producers', 'stalledConsumers', 'producerIds', 'groups', 'connections']],

@@ -137,7 +137,8 @@ export interface BrokerOptions {
   objectBatchesMax?: number
   /**
    * The memory that the broker divides among its caches, requests, answers and upkeep. The process
-   * takes up to 1.5 times as much and 200 MB. At least 64 MiB; default 1 GiB.
+   * takes up to 1.5 times as much and 200 MB, or 300 MB from Node 24 on. At least 64 MiB; default
+   * 1 GiB.
    */
   memoryBytesMax?: number
   /** The limit of the cache for the newest records. Default: a quarter of memoryBytesMax. */
