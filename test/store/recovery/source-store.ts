@@ -39,7 +39,7 @@ export class SourceStore implements AsyncDisposable {
     const dataDir = join(directory, randomUUID())
     const bucket = new TestBucket()
     const given = { dataDir, objectStore: bucket, shards: 2, workers: 1, ...QUIET, ...more }
-    const store = await Metastore.open(given)
+    const store = await Metastore.open({ tailIntervalMs: null, ...given })
     const key = clusterKey(store.clusterId)
     const { shards } = decodeCluster((await bucket.get(key)) as Uint8Array, key)
     return new SourceStore(directory, dataDir, bucket, store, shards)
