@@ -10,7 +10,8 @@ import { WireClient } from '../../test/support/wire-client.ts'
 
 const LOGINS_A_SECOND = 100
 
-const { address, login } = JSON.parse(process.argv[2]) as { address: string; login: Login }
+type Settings = { address: string; login: Login; isSmall: boolean }
+const { address, login, isSmall } = JSON.parse(process.argv[2]) as Settings
 
 /** @returns the logins a second */
 async function logInUntil(end: Promise<unknown>): Promise<number> {
@@ -27,7 +28,8 @@ async function logInUntil(end: Promise<unknown>): Promise<number> {
 }
 
 // A login costs this client more CPU time than the broker. Real clients have cores of their own.
-setPriority(constants.priority.PRIORITY_LOW)
+// The small mode runs beside other tests, which would starve a login beyond its time limit.
+if (!isSmall) setPriority(constants.priority.PRIORITY_LOW)
 process.on('disconnect', () => process.exit())
 process.send?.('ready')
 for (;;) {

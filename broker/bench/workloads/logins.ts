@@ -100,7 +100,8 @@ export function besideLogins(context: BenchContext): Variant[] {
         const login = { ...secure.login, ecdhCurve: `${curve}:P-256` }
         const load = { ...PACED, ...plain, topic, messages }
         const paced = (): Promise<LoadResult> => ownGenerator.produce(load)
-        await using logins = new Child(PROGRAM, { address: secure.address, login })
+        const { isSmall } = context
+        await using logins = new Child(PROGRAM, { address: secure.address, login, isSmall })
         await logins.answer()
         const rates: number[] = []
         const beside = async (): Promise<LoadResult> => {
