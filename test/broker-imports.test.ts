@@ -18,7 +18,7 @@ const HELPERS: readonly string[] = [
   'Check Fields checkBoolean checkFields checkLogger checkNumber checkObject optional readFields',
   'show withDefault addressText isLoopback listenHost reachableHost unknownVersion',
   'duration Form integer object oneOf REPLICA_FORM size text written',
-  'makeThrowawayDirectory memoryLimitBytes',
+  'makeThrowawayDirectory memoryLimitBytes runtimeBytes',
   'murmur2 xxh32 xxh64 TopicCandidate topicCandidates',
   'Certificates Element elementsOf fieldsOf hasSigned oidOf pemText readBytes TlsPart untimely',
   'printable promClient textOf webPage',

@@ -1,11 +1,11 @@
 /** Compares a broker's memory with the limit of its process, by docs/broker/options.md. */
+import { runtimeBytes } from 'waymark/internal'
 import { type MemoryShares, sharesOf } from './shares.ts'
 
 const MIB = 1024 * 1024
 /** The process needs FACTOR times `memoryBytesMax`, and BASE_BYTES more. */
 const FACTOR = 1.5
-/** Node 24 takes more for itself, and lets the main thread's young generation grow further. */
-const BASE_BYTES: number = Number.parseInt(process.versions.node, 10) >= 24 ? 300e6 : 200e6
+const BASE_BYTES = runtimeBytes()
 /** The least `memoryBytesMax`. */
 const LEAST_BYTES = 64 * MIB
 

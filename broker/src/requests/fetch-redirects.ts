@@ -28,7 +28,7 @@ export type FailedFetch = [outcome: Outcome, topic: Topic | undefined, partition
 /** One partition of each connection's last refusal, unless that became a redirect. */
 const lastRefused = new WeakMap<object, FailedFetch>()
 
-/** A stopping broker holds a fetch until it can name the new leaders. undefined: it need not wait. */
+/** A stopping broker holds a fetch until it can name the new leaders. undefined: no wait. */
 export function untilHandedOver(
   { leadership: { handover } }: BrokerContext,
   { version }: Client,
