@@ -179,7 +179,9 @@ test('a line takes a step for each request, and close() waits for the last', asy
 
 test('connections take turns at long work, and a cheap request waits for none of it', async () => {
   const { checks } = newChecks()
-  const costly = (): Buffer => batchBytes({ value: Buffer.alloc(600_000), codec: COMPRESSED.gzip })
+  const packed = batchBytes({ value: Buffer.alloc(600_000), codec: COMPRESSED.gzip })
+  // A request's frame has memory of its own, by whose size the request counts as small.
+  const costly = (): Buffer => Buffer.alloc(packed.length, packed)
   const order: string[] = []
   const connections = { a: {}, b: {}, c: {} }
   const sent = (['a', 'a', 'a', 'b', 'c'] as const).map(name =>
