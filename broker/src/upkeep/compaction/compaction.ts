@@ -38,8 +38,8 @@ const BATCH_BYTES = 100 * 1024 * 1024
 const DISK_STEP_BYTES_MAX = 2 * 1024 * 1024
 /** A smaller extent that loses nothing is written all the same, to join those around it. */
 const JOINED_BYTES_MAX = 64 * 1024
-/** Small results of the metastore may lie in a pool of this size, which others use too. */
-const POOL_BYTES_MAX = 64 * 1024
+/** Small results of the metastore may lie in a pool of up to this size, which others use too. */
+const POOL_BYTES_MAX = 128 * 1024
 /** These decide which records go. A compaction ends when one of them changes. */
 const DECIDING_CONFIGS = ['cleanup.policy', 'min.compaction.lag.ms', 'delete.retention.ms']
 
