@@ -38,8 +38,6 @@ export const NETWORK_BLOCKS: Blocks = {
       ['every 50th of 640 uploads is slow', 'new connections, under a steady load', ...own('slow-bucket', 'connections, steady')],
       ['the same', 'new connections, with bursts of 16', ...own('slow-bucket', 'connections, bursts')],
     ])
-    const { version, machine } = network.head
-    const origin = `These figures are for version ${version}, on ${machine}.`
-    return [commands('network'), origin, calls, faults].join('\n\n')
+    return [commands('network'), calls, faults].join('\n\n')
   },
 }

@@ -24,9 +24,6 @@ export type RunName = keyof typeof RUNS
 
 export const RUN_NAMES = Object.keys(RUNS) as RunName[]
 
-/** The network's run needs root, so it may come from another machine. Its block names that one. */
-export const RUN_APART: RunName = 'network'
-
 export function argumentsOf(run: RunName): string[] {
   return (RUNS[run].match(/'[^']*'|\S+/g) ?? []).map(word => word.replaceAll("'", ''))
 }

@@ -133,13 +133,6 @@ export const STORE_BLOCKS: Blocks = {
     )
   },
 
-  'commit ids': ({ store }) =>
-    store.head.version === '0.7.0'
-      ? "Waymark's rates here, at a light load and on three nodes leave out getting the object " +
-        'ids, which were preregistered before the clock started.'
-      : "All of Waymark's commit rates include getting the object ids. They come from " +
-        '`objectBuilder({ reserve })`, or for sustained commits from `preregisterObjects` in batches.',
-
   'commit costs': ({ store, scale }) =>
     table(
       ['per second of CPU time', ...BESIDE_BEST],

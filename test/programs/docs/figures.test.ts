@@ -31,13 +31,6 @@ test('no page is written from runs of two versions, or without a run', () => {
   assert.throws(() => new Results('').all(), /scale,store,.*: not measured/)
 })
 
-test('the run on a network must be there, and its block names its own machine', () => {
-  const moved = recorded.replace(/("run":"network".*"machine":)"[^"]*"/, '$1"another machine"')
-  assert.match(BLOCKS.network(new Results(moved).all()), /on another machine/)
-  const without = recorded.slice(0, recorded.indexOf('{"run":"network"'))
-  assert.throws(() => new Results(without).all(), /network: not measured/)
-})
-
 test('a missing peer and an unknown marker are named', () => {
   const lines = recorded.split('\n').filter(line => !line.includes('"store":"lmdb"'))
   const results = new Results(lines.join('\n')).all()
