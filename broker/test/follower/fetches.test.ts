@@ -282,11 +282,12 @@ test('ten consumers of 1000 partitions cost one GET for each object', TIMEOUT, a
   assert.ok(puts >= rounds && gets <= 1.1 * puts, `${gets} GETs for ${puts} objects`)
 })
 
-test('a follower that stops ends its fetches, and is not named any more', TIMEOUT, async () => {
+test('a follower that stops redirects fetches, and is not named any more', TIMEOUT, async () => {
   await createWithTea('left')
   const waiting = fetchAt(third, 'c', 'left', 1, FOR_EVER)
   assert.deepEqual(valuesOf(await fetchAt(third, 'c', 'left', 0, FOR_EVER)), ['tea'])
   await kit.cluster.stop(3)
-  assert.equal((await waiting).errorCode, ERROR.NOT_LEADER_OR_FOLLOWER)
+  const { errorCode, preferredReadReplica } = await waiting
+  assert.deepEqual([errorCode, preferredReadReplica], [ERROR.NONE, 1])
   assert.deepEqual(valuesOf(await fetchAt(leader, 'c', 'left')), ['tea'])
 })
