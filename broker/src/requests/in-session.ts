@@ -33,7 +33,7 @@ export function inSession(
   next: FetchNext,
   hasFaults: boolean,
 ): Answering<Answer> {
-  // All partitions of a session are due after a handover.
+  // The wait comes first, so that the session includes every partition that has moved.
   const handover = untilHandedOver(request.broker, request.client)
   return (
     handover?.then(() => byEpoch(request, next, hasFaults)) ?? byEpoch(request, next, hasFaults)
