@@ -114,9 +114,10 @@ test('an answer to read_committed holds its piece too, if nothing is left out', 
   assert.equal(memory.answers.heldBytes, records.buffer.byteLength + records.length)
 })
 
-test("consumers that push out each other's pieces get their bytes", async () => {
+test("consumers that push out each other's pieces get their bytes", async t => {
   await using storage = await openStorage()
   const { broker, batches, gotten } = await fill(storage, 2)
+  const readAhead = t.mock.method(broker.logs.backlogs, 'readAhead')
   const consume = async (from: number, bytes: number): Promise<void> => {
     const answers: Uint8Array[] = []
     for (let offset = from; offset < batches.length; ) {
@@ -130,6 +131,8 @@ test("consumers that push out each other's pieces get their bytes", async () => 
     assert.ok(Buffer.concat(answers).equals(Buffer.concat(batches.slice(from))))
   }
   await Promise.all([consume(0, 1), consume(0, 3 * MIB), consume(3, 2 * MIB), consume(1, 1)])
+  // A fetch does not wait for the check of the next extent, which holds that extent's piece.
+  await Promise.all(readAhead.mock.calls.map(({ result }) => result))
   const inUse = new Set(gotten.filter(piece => !isFreed(piece)).map(({ buffer }) => buffer))
   assert.equal(inUse.size, 1, 'only the newest stays')
 })
