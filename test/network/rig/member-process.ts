@@ -67,13 +67,18 @@ const CALLS = {
     ),
 }
 
+/** A scenario may end with calls in flight. Its channel closes before the kernel ends the members. */
+function reply(message: object): void {
+  process.send?.(message, () => {})
+}
+
 // A store that has not opened fails each call.
 opening.catch(() => {})
 process.on('message', async ([id, name, args]: [number, keyof MemberCalls, unknown[]]) => {
   try {
     store = await opening
-    process.send?.({ id, value: await Reflect.apply(CALLS[name], undefined, args) })
+    reply({ id, value: await Reflect.apply(CALLS[name], undefined, args) })
   } catch (error) {
-    process.send?.({ id, error: String(error) })
+    reply({ id, error: String(error) })
   }
 })
