@@ -8,7 +8,7 @@
  *  4. What is committed is durable on a quorum of each half of the configuration, and never changes.
  *  5. State machine safety (5.4.3): at equal index all machines have done the same.
  *  6. What is applied is durable here; what a member acknowledges is durable there, and what its
- *     leader has; and nothing is written twice.
+ *     leader has, unless a later term's leader has replaced it since; nothing is written twice.
  *  7. A member's term and commit index never fall while it runs.
  *  8. A read is let go at an index no older than what anybody had committed when it was asked.
  */
@@ -26,6 +26,8 @@ interface Member {
   isLeader: boolean
   /** Of the entries that it has handed to its disk, by index, the terms. */
   terms: number[]
+  /** By index: its own term when it handed that entry or snapshot to its disk, since its start. */
+  readonly writtenIn: number[]
 }
 
 interface Link {
@@ -81,7 +83,7 @@ export class Invariants {
     for (let index = log.firstIndex() - 1; index <= log.lastIndex(); index++) {
       terms[index] = log.term(index) ?? 0
     }
-    this.#members.set(node, { term, commit, isLeader: false, terms })
+    this.#members.set(node, { term, commit, isLeader: false, terms, writtenIn: [] })
   }
 
   /** The core has done something. */
@@ -105,13 +107,16 @@ export class Invariants {
   }
 
   /** Work goes to the node's disk. */
-  handedOver(node: number, { snapshot, entries }: AppendWork): void {
-    const { terms, commit } = this.#memberOf(node)
+  handedOver(node: number, { snapshot, entries, hardState }: AppendWork): void {
+    const member = this.#memberOf(node)
+    const { terms, commit, writtenIn } = member
+    const ownTerm = hardState?.term ?? member.term
     if (snapshot !== undefined) {
       this.installs++
       this.#expectCommitted(snapshot.index, snapshot.term)
       terms.length = 0
       terms[snapshot.index] = snapshot.term
+      writtenIn[snapshot.index] = ownTerm
     }
     for (const entry of entries) {
       const { index, term } = entry
@@ -123,6 +128,7 @@ export class Invariants {
       this.#match(node, entry, terms[index - 1])
       terms.length = index
       terms[index] = term
+      writtenIn[index] = ownTerm
     }
   }
 
@@ -140,12 +146,15 @@ export class Invariants {
     } else if (type === 'appendResponse') {
       const log = this.#durableOf(node)
       const leader = this.#members.get(to)
-      if (leader?.isLeader && leader.term === term && log.term(index) !== undefined) {
+      // One sync may cover an append and its replacement in a later term. That is as if the
+      // acknowledgement had been sent in between, and delayed by the network.
+      const isOvertaken = (log.hardState?.term ?? 0) > term
+      const isReplaced = isOvertaken && this.#memberOf(node).writtenIn[index] > term
+      const isLed = leader?.isLeader && leader.term === term
+      if (isLed && !isReplaced && log.term(index) !== undefined) {
         const message = `${node} acknowledges ${index}, but has another entry there than ${to}`
         assert.equal(log.term(index), leader.terms[index] ?? log.term(index), message)
       }
-      // As if it had been sent before what is of a later term took the entry's place.
-      const isOvertaken = (log.hardState?.term ?? 0) > term
       const message = `${node} acknowledges ${index}, but its disk ends at ${log.lastIndex()}`
       assert.ok(log.lastIndex() >= index || isOvertaken, message)
     }

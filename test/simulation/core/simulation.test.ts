@@ -29,7 +29,7 @@ function run(seed: number, changed: Partial<ClusterSettings> = {}): Outcome {
 test(`${SEEDS} clusters are safe at every step, linearizable, and go on in calm`, () =>
   runSeeds({
     count: SEEDS,
-    failedBefore: [566, 2081, 4250, 5000, 5127],
+    failedBefore: [566, 2081, 4250, 5000, 5127, 561_577_210],
     least: {
       elections: 5,
       committed: 50,
