@@ -1,56 +1,51 @@
 /**
  * A disk in memory that forgets. Writes reach the "page cache" at once and the platter when a sync
- * completes; crash() gives the disk that a machine would find afterwards: of each write that no
+ * completes; crashPower() gives the disk that a machine would find afterwards: of each write that no
  * completed sync covers, any subset of its pages; of each creation, rename and removal that no
  * completed directory sync covers, any subset. A disk that has crashed never calls back.
  *
- * It can be full: a page that was never written takes room, and one that was does not. What a power
- * cut has taken out of the middle of a file is a hole, and takes room again.
+ * Its files fill it, up to `sizeBytes`. A failed sync leaves pages that are readable and never
+ * written: fake-inode.ts has the rules.
  */
 import { parseSegmentName, segmentName } from '../../src/codec/log/segment-header.ts'
 import type { Done, LogFile, LogFiles } from '../../src/main/log/log-files.ts'
+import { FakeInode } from './fake-inode.ts'
 
 /** Operations that a test can let fail. */
 export type Operation = 'open' | 'write' | 'sync' | 'rename' | 'syncDirectory'
-
-interface Write {
-  position: number
-  bytes: Uint8Array
-}
-
-class Inode {
-  cached: Uint8Array = new Uint8Array(0)
-  durable: Uint8Array = new Uint8Array(0)
-  unsynced: Write[] = []
-  /** Numbers of the pages that take room, now and after a power cut. */
-  pages: Set<number> = new Set()
-  durablePages: Set<number> = new Set()
-}
 
 export type DiskOperation = 'write' | 'sync' | 'name'
 /** Calls `done` when the operation is to be done. */
 export type DiskSchedule = (operation: DiskOperation, done: () => void) => void
 
-type NameChange = (names: Map<string, Inode>) => void
+type NameChange = (names: Map<string, FakeInode>) => void
 
 export class FakeDisk implements LogFiles {
   /** Smaller than most records, so that a crash tears them. */
   readonly pageBytes: number
-  names: Map<string, Inode> = new Map()
-  durableNames: Map<string, Inode> = new Map()
+  names: Map<string, FakeInode> = new Map()
+  durableNames: Map<string, FakeInode> = new Map()
   nameChanges: NameChange[] = []
   syncs = 0
   writes = 0
   openFiles = 0
   isDead = false
-  /** Bytes that the pages of all files may take. */
+  /** Bytes that the pages of all files may take. The disk keeps its size through every crash. */
+  sizeBytes: number = Number.POSITIVE_INFINITY
+  /** A lower limit that ends with the next crash, as if another program held the rest. */
   capacityBytes: number = Number.POSITIVE_INFINITY
+  /** As O_DSYNC: each write includes a sync, which `fault` can fail. It lasts through crashes. */
+  syncsWrites = false
+  /** Decides for each page of a failed sync whether it has reached the disk anyway. */
+  survivesFailedSync: () => boolean = () => false
   /** Reports syncs as done without doing them. */
   isLying = false
   /** Fails the operation that it returns an error for. */
   fault: (operation: Operation, name: string) => Error | null = () => null
 
   readonly #schedule: DiskSchedule
+  /** One entry for each open file. A removed file keeps its space until it is closed. */
+  readonly #open: FakeInode[] = []
 
   /** @param schedule default: every operation is done in the next turn */
   constructor(pageBytes = 64, schedule: DiskSchedule = (_, done) => setImmediate(done)) {
@@ -70,7 +65,7 @@ export class FakeDisk implements LogFiles {
 
   get usedBytes(): number {
     let pages = 0
-    for (const inode of this.names.values()) pages += inode.pages.size
+    for (const inode of new Set([...this.names.values(), ...this.#open])) pages += inode.pages.size
     return pages * this.pageBytes
   }
 
@@ -83,11 +78,12 @@ export class FakeDisk implements LogFiles {
     this.#check('open', name)
     let inode = this.names.get(name)
     if (inode === undefined) {
-      const created = new Inode()
+      const created = new FakeInode(this.pageBytes)
       inode = created
       this.#change(names => names.set(name, created))
     }
     this.openFiles++
+    this.#open.push(inode)
     return this.#file(inode)
   }
 
@@ -114,7 +110,7 @@ export class FakeDisk implements LogFiles {
     for (const change of this.nameChanges.splice(0, covered)) change(this.durableNames)
   }
 
-  /** The disk after a crash of the process alone: it has everything that was written. */
+  /** The disk after a crash of the process alone: it keeps its page cache as it is. */
   crashProcess(): FakeDisk {
     this.isDead = true
     return this.copy()
@@ -122,18 +118,10 @@ export class FakeDisk implements LogFiles {
 
   /** Another disk with the same state. */
   copy(): FakeDisk {
-    const disk = new FakeDisk(this.pageBytes, this.#schedule)
-    const copies = new Map<Inode, Inode>()
-    const copyOf = (inode: Inode): Inode => {
-      const copy =
-        copies.get(inode) ??
-        Object.assign(new Inode(), {
-          cached: inode.cached.slice(),
-          durable: inode.durable.slice(),
-          unsynced: [...inode.unsynced],
-          pages: new Set(inode.pages),
-          durablePages: new Set(inode.durablePages),
-        })
+    const disk = this.#empty()
+    const copies = new Map<FakeInode, FakeInode>()
+    const copyOf = (inode: FakeInode): FakeInode => {
+      const copy = copies.get(inode) ?? inode.copy()
       copies.set(inode, copy)
       return copy
     }
@@ -153,20 +141,25 @@ export class FakeDisk implements LogFiles {
   /** The disk after a power cut. `keep` decides for each unsynced page and name. */
   crashPower(keep: () => boolean): FakeDisk {
     this.isDead = true
-    const disk = new FakeDisk(this.pageBytes, this.#schedule)
+    const disk = this.#empty()
     const names = new Map(this.durableNames)
     for (const change of this.nameChanges) if (keep()) change(names)
     for (const [name, inode] of names) {
-      const found = new Inode()
-      found.cached = inode.durable.slice()
-      found.pages = new Set(inode.durablePages)
-      for (const write of inode.unsynced) this.#keepPages(found, write, keep)
-      found.durable = found.cached.slice()
-      found.durablePages = new Set(found.pages)
+      const found = inode.afterPowerCut(keep)
       disk.names.set(name, found)
       disk.durableNames.set(name, found)
     }
     return disk
+  }
+
+  /** The disk after an orderly reboot, which writes all dirty pages and no others. */
+  reboot(): FakeDisk {
+    return this.crashPower(() => true)
+  }
+
+  /** Drops the clean pages from the cache, as the kernel may at any time. */
+  evict(): void {
+    for (const inode of this.names.values()) inode.evict()
   }
 
   bytesOf(name: string): Uint8Array {
@@ -177,26 +170,14 @@ export class FakeDisk implements LogFiles {
 
   /** Puts a file on the disk, durable. */
   place(name: string, bytes: Uint8Array): void {
-    const inode = new Inode()
-    inode.cached = bytes.slice()
-    inode.durable = bytes.slice()
-    for (const page of this.#pagesOf(0, bytes.length)) inode.pages.add(page)
-    inode.durablePages = new Set(inode.pages)
+    const inode = FakeInode.of(this.pageBytes, bytes)
     this.names.set(name, inode)
     this.durableNames.set(name, inode)
   }
 
-  #keepPages(found: Inode, write: Write, keep: () => boolean): void {
-    const end = write.position + write.bytes.length
-    for (let at = write.position; at < end; ) {
-      const pageEnd = Math.min(end, at - (at % this.pageBytes) + this.pageBytes)
-      if (keep()) {
-        const part = write.bytes.subarray(at - write.position, pageEnd - write.position)
-        found.cached = put(found.cached, at, part)
-        found.pages.add(Math.floor(at / this.pageBytes))
-      }
-      at = pageEnd
-    }
+  #empty(): FakeDisk {
+    const { sizeBytes, syncsWrites } = this
+    return Object.assign(new FakeDisk(this.pageBytes, this.#schedule), { sizeBytes, syncsWrites })
   }
 
   #check(operation: Operation, name: string): void {
@@ -204,31 +185,22 @@ export class FakeDisk implements LogFiles {
     if (error !== null) throw error
   }
 
-  *#pagesOf(from: number, to: number): Iterable<number> {
-    for (let page = Math.floor(from / this.pageBytes); page * this.pageBytes < to; page++) {
-      yield page
-    }
-  }
-
-  /** Takes room for [from, to); returns where it ends, `to` unless the disk is full. */
-  #allocate(inode: Inode, from: number, to: number): number {
-    let freePages = Math.floor((this.capacityBytes - this.usedBytes) / this.pageBytes)
-    for (const page of this.#pagesOf(from, to)) {
-      if (inode.pages.has(page)) continue
-      if (freePages-- <= 0) return Math.max(from, page * this.pageBytes)
-      inode.pages.add(page)
-    }
-    return to
-  }
-
   /** Writes as much as there is room for. @returns an error if that is not all */
-  #write(inode: Inode, bytes: Uint8Array, position: number): Error | null {
-    const to = position + bytes.length
-    const end = this.#allocate(inode, position, to)
-    const copy = bytes.slice(0, end - position)
-    inode.cached = put(inode.cached, position, copy)
-    inode.unsynced.push({ position, bytes: copy })
-    return end < to ? diskFull() : null
+  #write(inode: FakeInode, bytes: Uint8Array, position: number): Error | null {
+    const freeBytes = Math.min(this.sizeBytes, this.capacityBytes) - this.usedBytes
+    const written = inode.write(bytes, position, Math.floor(freeBytes / this.pageBytes))
+    return written < bytes.length ? diskFull() : null
+  }
+
+  #sync(inode: FakeInode, done: Done): void {
+    this.syncs++
+    const covered = [...inode.unsynced]
+    const error = this.fault('sync', this.#nameOf(inode))
+    this.#later('sync', () => {
+      if (error !== null) inode.failSync(covered, this.survivesFailedSync)
+      else if (!this.isLying) inode.sync(covered)
+      done(error)
+    })
   }
 
   #change(change: NameChange): void {
@@ -242,50 +214,36 @@ export class FakeDisk implements LogFiles {
     if (this.isDead) await new Promise(() => {})
   }
 
-  #later(operation: DiskOperation, done: Done, error: Error | null, effect: () => void): void {
+  #later(operation: DiskOperation, complete: () => void): void {
     this.#schedule(operation, () => {
-      if (this.isDead) return
-      if (error === null) effect()
-      done(error)
+      if (!this.isDead) complete()
     })
   }
 
   /** The present name of a file. */
-  #nameOf(inode: Inode): string {
+  #nameOf(inode: FakeInode): string {
     for (const [name, named] of this.names) if (named === inode) return name
     return 'removed'
   }
 
-  #file(inode: Inode): LogFile {
-    const read = (into: Uint8Array, position: number): number => {
-      const part = inode.cached.subarray(position, position + into.length)
-      into.set(part)
-      return part.length
-    }
+  #file(inode: FakeInode): LogFile {
     return {
       sizeBytes: inode.cached.length,
+      syncsWrites: this.syncsWrites,
       write: (bytes, length, position, done) => {
         this.writes++
         const fault = this.fault('write', this.#nameOf(inode))
         const error = fault ?? this.#write(inode, bytes.subarray(0, length), position)
-        this.#later('write', done, error, () => {})
+        if (error === null && this.syncsWrites) this.#sync(inode, done)
+        else this.#later('write', () => done(error))
       },
-      sync: done => {
-        this.syncs++
-        const covered = inode.unsynced.length
-        this.#later('sync', done, this.fault('sync', this.#nameOf(inode)), () => {
-          if (this.isLying) return
-          for (const write of inode.unsynced.splice(0, covered)) {
-            inode.durable = put(inode.durable, write.position, write.bytes)
-            const end = write.position + write.bytes.length
-            for (const page of this.#pagesOf(write.position, end)) inode.durablePages.add(page)
-          }
-        })
-      },
-      read: async (into, position) => read(into, position),
-      readSync: read,
+      sync: done => this.#sync(inode, done),
+      read: async (into, position) => inode.read(into, position),
+      readSync: (into, position) => inode.read(into, position),
       close: async () => {
         this.openFiles--
+        const at = this.#open.indexOf(inode)
+        if (at >= 0) this.#open.splice(at, 1)
       },
     }
   }
@@ -293,15 +251,4 @@ export class FakeDisk implements LogFiles {
 
 export function diskFull(code = 'ENOSPC'): Error {
   return Object.assign(new Error(`${code}: no room left on the disk`), { code })
-}
-
-function put(bytes: Uint8Array, position: number, part: Uint8Array): Uint8Array {
-  const end = position + part.length
-  let result = bytes
-  if (end > bytes.length) {
-    result = new Uint8Array(end)
-    result.set(bytes)
-  }
-  result.set(part, position)
-  return result
 }
