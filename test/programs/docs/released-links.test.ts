@@ -1,7 +1,7 @@
 /**
  * Goal: the pages and sections that a released version names in its messages, alerts, deployment
  * files and comments still exist, because its users follow those references into the newest manual.
- * Method: a list of all such references in 0.5.0 to 0.7.0. A page that is named
+ * Method: a list of all such references in 0.5.0 to 0.8.0. A page that is named
  * for a topic which has moved keeps an anchor, with a link to the new place.
  * To rename one of these headings, keep its old anchor beside it as `<a id="old-name"></a>`.
  */
