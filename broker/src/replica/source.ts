@@ -126,7 +126,10 @@ export class Source implements ServedSource {
     const { topics } = this.#parts
     try {
       // A shard that cannot be read must not hold up the others.
-      await this.store.refresh().finally(() => this.#readTopics())
+      await this.store
+        .refresh()
+        .catch(unlessWaitingForFlush)
+        .finally(() => this.#readTopics())
     } finally {
       await this.#logs.update(topicId => topics.byId(topicId) !== undefined)
     }
@@ -175,4 +178,10 @@ function expectOwnStore({ replica, store, topics }: SourceParts): void {
   if (store.clusterId === replica.clusterId) throw invalid(`metastore is the source: ${advice}`)
   if (topics.all().length === 0) return
   throw invalid(`metastore has topics, which a source would hide: ${advice}`)
+}
+
+/** A shard that waits for a flush still serves its older records, and the ReadReplica logs it. */
+function unlessWaitingForFlush(error: unknown): void {
+  const details = error instanceof MetastoreError ? error.details : undefined
+  if (!(details as { needsFlush?: boolean } | undefined)?.needsFlush) throw error
 }

@@ -47,7 +47,9 @@ export class ReadReplica extends ReplicaReads {
   }
 
   /**
-   * Resolves when reads see everything that the bucket had at the call. Reads no table.
+   * Resolves when reads see everything that the bucket had at the call. Reads no table. A
+   * shard that has to wait for a flush, as refresh() describes, is logged and opens with its older
+   * state.
    * @throws INVALID_REQUEST for a wrong option, for a cluster that is not in the bucket (details
    *   {clusterIds: those that are}), and for a dataDir of another cluster or of a Metastore;
    *   CONFLICT when dataDir is open elsewhere; UNAVAILABLE or CORRUPTION when the bucket cannot be
@@ -75,12 +77,16 @@ export class ReadReplica extends ReplicaReads {
   /**
    * Reads what is new in the bucket; later reads see everything that was there at the call. Also
    * happens every refreshIntervalMs. Calls at the same time share one refresh.
-   * @throws UNAVAILABLE or CORRUPTION when the bucket cannot be read: reads go on as before
+   * @throws UNAVAILABLE or CORRUPTION when the bucket cannot be read: reads go on as before.
+   *   UNAVAILABLE, details {shard, sequence, needsFlush: true}, when a shard has to wait for the
+   *   source's next flush, because its tail has a gap or does not fit into memory. Reads then see
+   *   that shard up to `sequence`, and all other shards completely
    */
   async refresh(options?: CallOptions): Promise<void> {
     const limits = checkCallOptions(options)
     this.#engine.expectOpen()
     await within(limits, this.#engine.refresh())
+    this.#engine.expectCaughtUp()
   }
 
   /**

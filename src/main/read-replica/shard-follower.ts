@@ -14,20 +14,28 @@
  *  4. Memory is bounded: with FROZEN_MAX frozen memtables, the tail waits for the next manifest.
  *  5. All that the bucket had at `asOf` is visible. It is the start of a refresh, and never the
  *     time in a manifest or tail object, which may lack older writes and is from another clock.
+ *  6. A refresh applies all that the bucket had at its start, or sets `shortfall`. A flush or a put
+ *     during the listing can look like a gap, so a gap counts only when it is found twice.
  */
 
 import { manifestKey, tailKey, tailOfKey, tailPrefix } from '../../codec/bucket/bucket-layout.ts'
 import { encodeManifest, type Manifest, manifestName } from '../../codec/bucket/manifest.ts'
 import type { Tail, TailName } from '../../codec/bucket/tail.ts'
 import { ByteReader } from '../../codec/bytes.ts'
-import { corruption } from '../../codec/errors.ts'
+import { corruption, MetastoreError } from '../../codec/errors.ts'
 import { readBatchHeader } from '../../codec/row-batch.ts'
 import { readCommitted } from '../../shared/bucket/bucket-reads.ts'
-import { coveringTails } from '../../shared/bucket/tail-cover.ts'
+import {
+  coveringTails,
+  describeGap,
+  firstGap,
+  type TailGap,
+} from '../../shared/bucket/tail-cover.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import { ReadAhead } from '../base/read-ahead.ts'
 import { namesBelow } from '../bootstrap/restore-source.ts'
+import { withDomain } from '../compat/old-names.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import type { ShardLease } from './shard-lease.ts'
@@ -38,6 +46,12 @@ const FROZEN_MAX = 8
 const TAILS_AHEAD = 2
 /** So many incomplete refreshes are remembered. To forget one only overstates the lag. */
 const PENDING_MAX = 256
+/** Limits the listings of one refresh, while the source collects what was just listed. */
+const PASSES_MAX = 4
+const ADVICE = 'the replica waits for the next flush; run "waymark flush" on the source'
+
+/** Why a pass has not applied all that it has listed. */
+type Obstacle = TailGap | 'no room' | 'collected'
 
 export interface ShardFollowerOptions {
   readonly shard: LocalShard
@@ -60,6 +74,10 @@ export class ShardFollower {
   #pending: { readonly startedAt: number; readonly sequence: number }[] = []
   /** Invariant 5, by the monotonic clock. */
   asOf: number
+  /** Invariant 6: why the last refresh has left out writes. */
+  shortfall: MetastoreError | undefined
+  /** The first missing sequence of the gap that was logged and is still open. */
+  #loggedGap: number | undefined
 
   constructor(options: ShardFollowerOptions) {
     this.#options = options
@@ -72,6 +90,48 @@ export class ShardFollower {
    * @throws CORRUPTION naming the file; errors of the bucket
    */
   async refresh(): Promise<void> {
+    let gapAt = this.#loggedGap
+    for (let passes = 1; ; passes++) {
+      const obstacle = await this.#pass()
+      const isGap = typeof obstacle === 'object'
+      if (obstacle === undefined) return this.#conclude(undefined)
+      if (obstacle === 'no room') return this.#conclude('the tail does not fit into memory')
+      if (isGap && obstacle.first === gapAt) return this.#concludeAtGap(obstacle)
+      if (passes === PASSES_MAX) return this.#conclude('the tail is deleted faster than it is read')
+      if (isGap) gapAt = obstacle.first
+    }
+  }
+
+  #concludeAtGap(gap: TailGap): void {
+    const { first, last } = gap
+    this.#conclude(describeGap(gap))
+    if (this.#loggedGap === first) return
+    this.#loggedGap = first
+    this.#options.logger.warn(
+      {
+        shard: this.#shard.number,
+        firstMissing: first,
+        lastMissing: last,
+        next: tailKey(gap.next),
+      },
+      `the bucket lacks a tail object, so ${ADVICE}`,
+    )
+  }
+
+  /** @param reason why writes were left out, if any were */
+  #conclude(reason: string | undefined): void {
+    const [shard, sequence] = [this.#shard.number, this.#sequence]
+    const details = withDomain({ shard, sequence, needsFlush: true })
+    this.shortfall =
+      reason === undefined
+        ? undefined
+        : new MetastoreError('UNAVAILABLE', `shard ${shard}: ${reason}, so ${ADVICE}`, { details })
+    if (this.#loggedGap === undefined || sequence < this.#loggedGap) return
+    this.#loggedGap = undefined
+    this.#options.logger.info({ shard, sequence }, 'the replica has passed the gap in the tail')
+  }
+
+  async #pass(): Promise<Obstacle | undefined> {
     const startedAt = clock.monotonicMs()
     // The listing comes first: a tail object that is collected before it is in the manifest read
     // after it. A listing that fails does not keep the replica from following manifests.
@@ -82,7 +142,7 @@ export class ShardFollower {
     const sequence = listed.reduce((most, { last }) => Math.max(most, last), this.#sequence)
     this.#pending = [...this.#pending.slice(0, PENDING_MAX - 1), { startedAt, sequence }]
     this.#advanceAsOf()
-    await this.#followTail(await this.#withLateTails(listed))
+    return await this.#followTail(await this.#withLateTails(listed))
   }
 
   #tookEffect(): void {
@@ -131,32 +191,32 @@ export class ShardFollower {
 
   // -------------------------------------------------------------- the tail
 
-  async #followTail(names: readonly TailName[]): Promise<void> {
+  async #followTail(names: readonly TailName[]): Promise<Obstacle | undefined> {
     const { io } = this.#options
     const covering = coveringTails(names, this.#sequence)
     const tails = new ReadAhead(covering, TAILS_AHEAD, name =>
       io.run({ type: 'readTail', key: tailKey(name) }),
     )
     for (const name of covering) {
-      if (!this.#hasRoom()) return
+      if (!this.#hasRoom()) return 'no room'
       const tail = await tails.read(name)
       // It was collected since it was listed: a newer manifest covers it.
-      if (tail === null) return
-      if (!(await this.#apply(tail))) return
+      if (tail === null) return 'collected'
+      if (!(await this.#apply(tail))) return 'no room'
     }
     for (const name of names) {
-      if (name.last > this.#sequence) return
+      if (name.last > this.#sequence) break
       const key = tailKey(name)
       if (this.#listedTo === undefined || key > this.#listedTo) this.#listedTo = key
     }
+    return firstGap(names, this.#sequence)
   }
 
   /** In the order of their keys. */
   async #withLateTails(names: TailName[]): Promise<TailName[]> {
     if (this.#listedTo === undefined) return names
-    const reached = coveringTails(names, this.#sequence).at(-1)?.last ?? this.#sequence
-    // There is a gap. The object that fills it may have arrived late, with an earlier key.
-    return names.some(({ last }) => last > reached) ? await this.#list(undefined) : names
+    // The object that fills a gap may have arrived late, with an earlier key.
+    return firstGap(names, this.#sequence) === undefined ? names : await this.#list(undefined)
   }
 
   #list(after: string | undefined): Promise<TailName[]> {

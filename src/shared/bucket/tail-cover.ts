@@ -1,4 +1,5 @@
 /** Chooses the tail objects to read after a manifest (docs/inside/formats.md, "Tail objects"). */
+import { tailKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TailName } from '../../codec/bucket/tail.ts'
 
 /**
@@ -20,4 +21,29 @@ export function coveringTails<T extends TailName>(names: readonly T[], after: nu
     cover.push(best)
     reached = best.last
   }
+}
+
+/** Writes that no tail object has, although later ones are in the bucket. */
+export interface TailGap {
+  /** The first and the last missing sequence. */
+  readonly first: number
+  readonly last: number
+  /** The object behind the gap that ends first. */
+  readonly next: TailName
+}
+
+/** The first gap after the sequence `after`; undefined if the objects leave none. */
+export function firstGap(names: readonly TailName[], after: number): TailGap | undefined {
+  const reached = coveringTails(names, after).at(-1)?.last ?? after
+  const beyond = names.filter(({ last }) => last > reached)
+  if (beyond.length === 0) return undefined
+  const resumesAt = beyond.reduce((least, { first }) => Math.min(least, first), Infinity)
+  const next = beyond.reduce((a, b) => (b.last < a.last ? b : a))
+  return { first: reached + 1, last: resumesAt - 1, next }
+}
+
+/** Names the missing range, for messages. */
+export function describeGap({ first, last, next }: TailGap): string {
+  const writes = first === last ? `write ${first}` : `writes ${first} to ${last}`
+  return `the bucket lacks the tail object with ${writes}, before ${tailKey(next)}`
 }

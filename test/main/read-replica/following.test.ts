@@ -93,7 +93,7 @@ describe('follow', () => {
     const first = (await fixture.sequence()) - 5
     await fixture.ship(0, first, first + 1, { epoch: 3 })
     await fixture.ship(0, first + 4, first + 5, { epoch: 3 })
-    await replica.refresh()
+    await assert.rejects(replica.refresh(), code('UNAVAILABLE', /lacks the tail object/))
     assert.equal(await valueIn(replica, 'a'), '2')
     // Late, and of an older leader: its key is before those that were looked at.
     await fixture.ship(0, first + 1, first + 4, { epoch: 1 })
@@ -121,8 +121,9 @@ describe('follow', () => {
     for (let i = 0; i < 16; i++) {
       await fixture.put(`${i}`, value)
       await fixture.shipAll()
-      await small.refresh()
+      await small.refresh().catch(code('UNAVAILABLE', /does not fit into memory/))
     }
+    await assert.rejects(small.refresh(), code('UNAVAILABLE', /does not fit into memory/))
     assert.equal((await valueIn(small, '0'))?.length, value.length)
     assert.equal((await valueIn(small, '15'))?.length, undefined)
     await fixture.store.flush()

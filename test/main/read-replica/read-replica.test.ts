@@ -159,7 +159,7 @@ describe('lagMs', () => {
     const gapAt = Date.now()
     await fixture.ship(0, last, last)
     await new Promise(resolve => setTimeout(resolve, 20))
-    await replica.refresh()
+    await assert.rejects(replica.refresh(), code('UNAVAILABLE', /lacks the tail object/))
     assert.ok(replica.lagMs() >= Date.now() - gapAt - 1, `${replica.lagMs()}`)
     bucket.plan = ({ key }) => (key.endsWith('/committed') ? 'truncate' : null)
     await fixture.store.flush()

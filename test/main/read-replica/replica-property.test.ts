@@ -23,7 +23,7 @@ import { MetastoreModel } from '../../support/model/metastore-model.ts'
 import { type Call, callModel, callStore } from '../../support/model/outcome.ts'
 import { ObjectIdPool, partitionNear } from '../../support/model/universe.ts'
 import { seedCount } from '../../support/seeds.ts'
-import { ReplicaFixture } from './replica-fixture.ts'
+import { code, ReplicaFixture } from './replica-fixture.ts'
 
 const SHARDS = 2
 const RUNS = seedCount('WAYMARK_PROPERTY_RUNS', 4)
@@ -61,6 +61,9 @@ const OPS: ReadonlySet<string> = new Set([
   ...['newLeader', 'ship', 'shipLate', 'release'],
 ])
 const isUpheaval = (step: Step): step is Upheaval => OPS.has(step.op)
+
+/** Objects that are still on their way leave a gap. */
+const atGap = code('UNAVAILABLE', /lacks the tail object/)
 
 class Harness {
   readonly #fixture: ReplicaFixture
@@ -130,7 +133,7 @@ class Harness {
     const { store } = this.#fixture
     if (step.op === 'flush') await store.flush()
     else if (step.op === 'compact') await store.compact()
-    else if (step.op === 'refresh') await this.#replica.refresh()
+    else if (step.op === 'refresh') await this.#replica.refresh().catch(atGap)
     else if (step.op === 'check') await this.check()
     else if (step.op === 'newReplica') {
       await this.#replica.close()

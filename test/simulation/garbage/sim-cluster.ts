@@ -150,6 +150,11 @@ export class SimCluster {
     const dataDir = {
       // Without a lock, an opening does not read the log, which the simulation lacks.
       lockName: null,
+      room: {
+        make: (work: () => unknown) => work(),
+        borrow: (work: () => unknown) => work(),
+        fillReserve() {},
+      },
       readNode: async () => this.#node,
       writeNode: async (node: NodeFile) => {
         this.#node = node

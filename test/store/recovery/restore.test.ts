@@ -112,7 +112,7 @@ describe('latest', () => {
     ])
   })
 
-  test('objects that overlap fill the gaps of each other, and a gap ends the tail', async () => {
+  test('objects that overlap fill the gaps of each other, and a gap ends a partial tail', async () => {
     await using source = await SourceStore.open(directory, { shards: 1 })
     await source.putAll('a')
     await source.flush()
@@ -123,7 +123,7 @@ describe('latest', () => {
     await source.ship(0, [9, 13], 2, 2)
     await source.ship(0, [12, 16], 3, 3)
     const behind = await source.ship(0, [18, 24], 4, 3)
-    const restored = await source.restore()
+    const restored = await source.restore({ partial: true })
     assert.deepEqual(await contentsOf(restored), expected)
     const [{ sequence, tailBatches, notUsed }] = restored.restoreReport?.shards ?? []
     assert.deepEqual([sequence, tailBatches], [16, 8])

@@ -11,12 +11,11 @@ import {
   runsOf,
   type TableDescription,
 } from '../../../codec/bucket/manifest.ts'
-import { corruption, invalidRequest, MetastoreError } from '../../../codec/errors.ts'
+import { invalidRequest } from '../../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../../codec/files/node-file.ts'
 import { lastSequenceOf } from '../../../codec/row-batch.ts'
-import { readCommitted } from '../../../shared/bucket/bucket-reads.ts'
 import { SILENT } from '../../base/logger.ts'
-import { findPoint, findState } from '../../bootstrap/choose-state.ts'
+import { findPoint } from '../../bootstrap/choose-state.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
 import { readCluster } from '../../bootstrap/read-cluster.ts'
 import { recoverGroups } from '../../bootstrap/recover-groups.ts'
@@ -30,11 +29,11 @@ import {
   sortedRows,
   tableRows,
 } from '../../bootstrap/stored-rows.ts'
-import { TailWalk } from '../../bootstrap/tail-walk.ts'
+import { findCheckedState, TailWalk } from '../../bootstrap/tail-walk.ts'
 import { DiskLog } from '../../log/disk-log.ts'
 import { ENTRY_KIND } from '../../log/replicated-log.ts'
 import { EMPTY_CONF_STATE } from '../../raft/configuration.ts'
-import { bucketOf, type IoRunner } from '../../threads/io-pool.ts'
+import type { IoRunner } from '../../threads/io-pool.ts'
 import { DUMP_END, DUMP_FORMAT, rowToJson } from './dump-format.ts'
 
 export interface ClusterState {
@@ -66,24 +65,21 @@ export async function stateInBucket(
   const source = { io, cluster }
   const point = await findPoint(source, at)
   const readShard = async (shard: string): Promise<LocalShard> => {
-    const { manifest, newest, tails, tailUntil } = await findState(source, shard, point)
+    const { manifest, newest, tails, tailUntil, lost } = await findCheckedState(
+      source,
+      shard,
+      point,
+    )
     const walk = new TailWalk({
       names: tails,
       after: manifest?.lastSequence ?? 0,
       until: tailUntil,
+      lost,
       passesDamage: false,
       read: name => io.run({ type: 'readTail', key: tailKey(name) }),
     })
     const parts: Uint8Array[][] = []
     for (let next = await walk.next(); next; next = await walk.next()) parts.push(next)
-    const gap = walk.notUsed().find(({ why }) => why === 'gap')
-    if (gap !== undefined) {
-      if ((await readCommitted(bucketOf(io), shard, newest)) !== null) {
-        throw new MetastoreError('UNAVAILABLE', 'the cluster has flushed meanwhile; dump again')
-      }
-      const advice = 'run "waymark flush", or restore the cluster and dump the new one'
-      throw corruption(`the bucket lacks writes before ${gap.newest}; ${advice}`)
-    }
     const epoch = [manifest, newest, ...tails].reduce(
       (most, one) => Math.max(most, one?.epoch ?? 0),
       0,
