@@ -69,6 +69,10 @@ export class FakeDisk implements LogFiles {
     return pages * this.pageBytes
   }
 
+  freeBytes(): number {
+    return Math.max(0, Math.min(this.sizeBytes, this.capacityBytes) - this.usedBytes)
+  }
+
   async list(): Promise<string[]> {
     return [...this.names.keys()]
   }
@@ -187,8 +191,7 @@ export class FakeDisk implements LogFiles {
 
   /** Writes as much as there is room for. @returns an error if that is not all */
   #write(inode: FakeInode, bytes: Uint8Array, position: number): Error | null {
-    const freeBytes = Math.min(this.sizeBytes, this.capacityBytes) - this.usedBytes
-    const written = inode.write(bytes, position, Math.floor(freeBytes / this.pageBytes))
+    const written = inode.write(bytes, position, Math.floor(this.freeBytes() / this.pageBytes))
     return written < bytes.length ? diskFull() : null
   }
 

@@ -51,6 +51,20 @@ export class FakeInode {
     return copy.length
   }
 
+  /** Sets the size, durably at once. A file that grows gets a hole. */
+  truncate(sizeBytes: number): void {
+    const resized = (bytes: Uint8Array): Uint8Array =>
+      put(new Uint8Array(sizeBytes), 0, bytes.subarray(0, sizeBytes))
+    this.cached = resized(this.cached)
+    this.durable = resized(this.durable)
+    this.unsynced = this.unsynced
+      .filter(({ position }) => position < sizeBytes)
+      .map(({ position, bytes }) => ({ position, bytes: bytes.subarray(0, sizeBytes - position) }))
+    for (const pages of [this.pages, this.durablePages, this.unwritten]) {
+      for (const page of pages) if (page * this.pageBytes >= sizeBytes) pages.delete(page)
+    }
+  }
+
   /** Completes a sync. @param covered `unsynced` as it was when the sync began */
   sync(covered: readonly Write[]): void {
     for (const write of this.#take(covered)) {
