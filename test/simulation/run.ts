@@ -1,6 +1,7 @@
 /**
- * npm run dev -- sim [--nodes | --slow] --from A --count N: runs the seeds A to A + N - 1, of the
- * Raft core, of whole nodes, or of whole nodes under a lasting slow condition.
+ * npm run dev -- sim [--nodes | --slow | --chains] --from A --count N: runs the seeds A to
+ * A + N - 1, of the Raft core, or of whole nodes: in storms, under a lasting slow condition, or
+ * under chains of faults.
  * The first that fails ends it, with its transcript in a file. With --failovers
  * it kills a leader of many groups for each seed, and prints how long they were without one.
  */
@@ -8,6 +9,7 @@ import { writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { simulateChains } from './chains/simulation.ts'
 import { failovers } from './core/failover.ts'
 import { SimulationFailure } from './core/failure.ts'
 import { simulate } from './core/simulation.ts'
@@ -18,6 +20,7 @@ const { values } = parseArgs({
   options: {
     nodes: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
+    chains: { type: 'boolean', default: false },
     failovers: { type: 'boolean', default: false },
     from: { type: 'string', default: '1' },
     count: { type: 'string', default: '1000' },
@@ -44,7 +47,8 @@ async function runFailovers(): Promise<void> {
 
 async function runSeeds(): Promise<void> {
   const sum: Record<string, number> = {}
-  const run = values.slow ? simulateSlowNodes : values.nodes ? simulateNodes : simulate
+  const ofNodes = values.slow ? simulateSlowNodes : values.nodes ? simulateNodes : undefined
+  const run = values.chains ? simulateChains : (ofNodes ?? simulate)
   const startedAt = performance.now()
   for (let seed = from; seed < from + count; seed++) {
     const outcome = await run(seed)

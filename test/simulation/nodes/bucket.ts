@@ -82,7 +82,7 @@ export class BucketAccess implements ObjectStore {
   readonly #store: FaultyObjectStore
   weather: BucketWeather = { ...FAIR_BUCKET }
 
-  constructor(queue: EventQueue, dice: Dice, host: Host, bucket: Bucket) {
+  constructor(queue: EventQueue, dice: Dice, host: Host, bucket: ObjectStore) {
     this.#queue = queue
     this.#dice = dice
     this.#host = host

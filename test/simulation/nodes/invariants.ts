@@ -49,7 +49,7 @@ export class Invariants {
     return this.#leaderOf.size
   }
 
-  observe({ id, running }: SimNode): void {
+  observe({ id, running }: Pick<SimNode, 'id' | 'running'>): void {
     if (running === undefined) return
     assert.equal(this.#bucket.tails.defect, undefined)
     const { clusterNode } = running
