@@ -39,7 +39,7 @@ export async function creation(site: Site): Promise<void> {
   const clusterId = settings.hasClusterId ? randomUUID() : undefined
   site.members = ids.map(() => site.addMember(ids, clusterId))
   for (const machine of site.members) {
-    if (dice.chance(70)) machine.afflict(faultsOfFirstStarts(dice))
+    if (settings.interruptsCreation) machine.afflict(faultsOfFirstStarts(dice))
     machine.start(dice.between(0, 300))
   }
   site.ledger.goOn()

@@ -11,10 +11,13 @@ export interface Fault {
   readonly blow: Blow
   /**
    * 'start': at a step of the start. 'open': a time after the start has ended. 'freeing': at a step
-   * after the full disk has rejected a write.
+   * after the full disk has rejected a write. 'close': at a step of close().
    */
-  readonly during: 'start' | 'open' | 'freeing'
-  /** The number of that step. A step is a call to the disk or the bucket, or a message. */
+  readonly during: 'start' | 'open' | 'freeing' | 'close'
+  /**
+   * The number of that step. A step is a call to the disk; in a start, a kill or a power cut also
+   * counts requests to the bucket and messages.
+   */
   readonly step: number
   /** If the step has not come by so long after the node is open, the fault strikes then. */
   readonly afterOpenMs: number
@@ -41,9 +44,14 @@ export function faultWhileFreeing(dice: Dice): Fault {
   return { blow: dice.pick(SUDDEN), during: 'freeing', step, afterOpenMs: 3000 }
 }
 
+export function faultWhileClosing(dice: Dice): Fault {
+  return { ...faultWhileOpen(dice, dice.pick(SUDDEN)), during: 'close', step: dice.whole(1, 12) }
+}
+
 /** One to three faults, of which each strikes the recovery from the last, or soon after it. */
 export function followingFaults(dice: Dice): Fault[] {
-  return Array.from({ length: dice.whole(1, 3) }, () =>
-    dice.chance(50) ? faultOfStart(dice, START_STEPS.reopening) : faultWhileOpen(dice),
-  )
+  return Array.from({ length: dice.whole(1, 3) }, () => {
+    if (dice.chance(50)) return faultOfStart(dice, START_STEPS.reopening)
+    return dice.chance(20) ? faultWhileClosing(dice) : faultWhileOpen(dice)
+  })
 }

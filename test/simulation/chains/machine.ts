@@ -227,7 +227,7 @@ export class Machine {
     life.rejections = this.volume.rejections
     if (during === 'start' && (blow === 'power cut' || blow === 'kill')) {
       this.host.dieAfter(step, stopKindOf(blow))
-    } else if (during !== 'open') life.callsLeft = step
+    } else if (during === 'start' || during === 'freeing') life.callsLeft = step
     if (life.engine !== undefined) this.#setTimer(life)
   }
 
@@ -235,7 +235,9 @@ export class Machine {
     const fault = this.#faults.at(0)
     if (fault === undefined) return
     this.host.later(fault.afterOpenMs, () => {
-      this.#strike(life, fault.blow)
+      if (fault.during !== 'close') return this.#strike(life, fault.blow)
+      life.callsLeft = fault.step
+      this.#close(life, 'close')
     })
   }
 

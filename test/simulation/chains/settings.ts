@@ -16,12 +16,13 @@ export interface ChainSettings {
   /** A single node has no `cluster` option. */
   readonly isSolo: boolean
   readonly hasClusterId: boolean
+  readonly interruptsCreation: boolean
   readonly shards: number
   /** The other shards get a write now and then, which keeps an old segment of the log. */
   readonly busyShards: number
   readonly pageBytes: number
-  /** The chance that a node's disk is small. The limits of its log and cache are far above it. */
-  readonly smallDisksPercent: number
+  /** The nodes whose disks are smaller than the limits of their logs. Node 1 leads shard 0. */
+  readonly smallDisks: 'none' | 'some' | 'all but node 1' | 'all'
   /** With small memtables the cache fills a disk, and with large ones the log does. */
   readonly memtableBytesMax: number
   readonly cacheBytesMax: number
@@ -35,10 +36,11 @@ export function drawSettings(dice: Dice): ChainSettings {
     nodes,
     isSolo: nodes === 1 && dice.chance(80),
     hasClusterId: dice.chance(40),
+    interruptsCreation: dice.chance(70),
     shards,
     busyShards: dice.whole(1, shards),
     pageBytes: dice.pick([512, 4096]),
-    smallDisksPercent: dice.pick([0, 60, 100]),
+    smallDisks: dice.pick(['none', 'none', 'some', 'all but node 1', 'all', 'all']),
     memtableBytesMax: dice.pick([65_536, 1_048_576]),
     cacheBytesMax: dice.pick([0, 2 ** 32, 2 ** 32]),
     valueBytesMax: dice.pick([6000, 12_000]),

@@ -17,7 +17,7 @@ import { installSubstitutes, type Surroundings } from './substitutes.ts'
 
 const LOOK_MS = 100
 /** The longest wait for anything. It covers elections, the pauses between retries, and flushes. */
-const PATIENCE_MS = 90_000
+const PATIENCE_MS = 60_000
 
 export class Site {
   readonly settings: ChainSettings
@@ -95,7 +95,8 @@ export class Site {
   }
 
   drawDiskSize({ volume, id }: Machine): void {
-    if (!this.dice.chance(this.settings.smallDisksPercent)) return
+    const isSmall = { none: false, some: this.dice.chance(50), 'all but node 1': id > 1, all: true }
+    if (!isSmall[this.settings.smallDisks]) return
     volume.sizeBytes = Math.max(volume.usedBytes, this.dice.whole(DISK_BYTES_MIN, DISK_BYTES_MAX))
     this.trace(() => `the disk of node ${id} has ${volume.sizeBytes} bytes`)
   }

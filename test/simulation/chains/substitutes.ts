@@ -60,7 +60,10 @@ export function installSubstitutes(options: SubstituteOptions): () => void {
       return formatUuid(bytes)
     },
     randomInt: (limit: number) => dice.below(limit),
-    randomFill: (bytes: Uint8Array, done: Function) => setImmediate(() => done(null, fill(bytes))),
+    randomFill: (bytes: Uint8Array, done: (error: null) => void) => {
+ fill(bytes)
+ setImmediate(() => done(null))
+},
   })
   replace(IoPool.prototype, {
     run: (task: IoTask) => surroundings().io.run(task),

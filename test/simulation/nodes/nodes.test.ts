@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { runSeeds, seedCount } from '../../support/seeds.ts'
-import { SimulationFailure } from '../core/failure.ts'
+import { SimulationFailure, withTranscript } from '../core/failure.ts'
 import { begun } from './fault-play.ts'
 import type { NodeSettings } from './settings.ts'
 import { type NodeOutcome, simulateNodes, transcriptOf } from './simulation.ts'
@@ -18,7 +18,6 @@ const FAILED_BEFORE = [
   1, 3, 7, 11, 16, 19, 23, 26, 27, 33, 36, 51, 53, 62, 95, 279, 374, 383, 693, 765, 870,
   559_473_789,
 ]
-const SHOWN_LINES = 60
 /** What a seed comes to, at least, on average. */
 const LEAST = {
   ...{ leaderships: 3, manifests: 10, cuts: 10, writes: 50, reads: 50 },
@@ -27,14 +26,8 @@ const LEAST = {
   directReads: 10,
 }
 
-async function run(seed: number, changed: Partial<NodeSettings> = {}): Promise<NodeOutcome> {
-  try {
-    return await simulateNodes(seed, changed)
-  } catch (error) {
-    if (!(error instanceof SimulationFailure)) throw error
-    const end = error.transcript.slice(-SHOWN_LINES).join('\n')
-    throw new Error(`${error.message}\n${end}`, { cause: error.cause })
-  }
+function run(seed: number, changed: Partial<NodeSettings> = {}): Promise<NodeOutcome> {
+  return withTranscript(simulateNodes(seed, changed))
 }
 
 test(`${SEEDS} clusters of nodes keep what they acknowledge, and go on in calm`, () =>
