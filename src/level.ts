@@ -15,7 +15,7 @@ import {
   type AbstractOpenOptions,
   type AbstractValueIterator,
 } from 'abstract-level'
-import type { TopicPartition } from './api.ts'
+import type { CloseReport, TopicPartition } from './api.ts'
 import { invalidRequest } from './codec/errors.ts'
 import { copyCallerBytes } from './main/abstract-level/caller-bytes.ts'
 import { EntryIterator, KeyIterator, ValueIterator } from './main/abstract-level/level-iterators.ts'
@@ -72,6 +72,7 @@ export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, 
   /** Directory of the database. */
   readonly location: string
   #opened: { metastore: Metastore; records: RecordStore } | undefined
+  #closeReport: CloseReport | undefined
   /** Calls of clear() under way. Each makes several calls of the metastore, so close() waits. */
   readonly #clearing = new Set<Promise<void>>()
 
@@ -102,6 +103,11 @@ export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, 
   /** Flushes, then merges all tables: frees the room of deleted rows. */
   async compact(): Promise<void> {
     await this.#expectOpen().metastore.compact()
+  }
+
+  /** As `closeReport` of a Metastore. It is undefined unless the database has been closed. */
+  get closeReport(): CloseReport | undefined {
+    return this.#closeReport
   }
 
   #expectOpen(): { metastore: Metastore; records: RecordStore } {
@@ -137,12 +143,14 @@ export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, 
       dataDir,
       shards: 1,
     })
+    this.#closeReport = undefined
     this.#opened = { metastore, records: metastore.records(KIND) }
   }
 
   async _close(): Promise<void> {
     await Promise.allSettled(this.#clearing)
     await this.#opened?.metastore.close()
+    this.#closeReport = this.#opened?.metastore.closeReport
     this.#opened = undefined
   }
 

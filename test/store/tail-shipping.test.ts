@@ -183,10 +183,12 @@ test('with null nothing is shipped, and the recovery point is the age of the row
   await store.close()
 })
 
-test('close() waits for no tail and ships none', async t => {
+test('with uploadOnCloseMs 0, close() waits for no tail and ships none', async t => {
   const failedTasks = watchFailedTasks(t)
   const bucket = new FaultyObjectStore(new MemoryObjectStore(), () => null)
-  const store = await Metastore.open(options({ objectStore: bucket, tailIntervalMs: 20 }))
+  const store = await Metastore.open(
+    options({ objectStore: bucket, tailIntervalMs: 20, uploadOnCloseMs: 0 }),
+  )
   bucket.plan = ({ key }) => (key.includes('/tail/') ? 'hang' : null)
   await put(store, 'a')
   await until('a put hangs', async () => bucket.calls.some(({ key }) => key.includes('/tail/')))

@@ -22,6 +22,7 @@ export function bucketInMemory(ends: Ends, intervalMs: number): Omit<MetastoreOp
     objectStore,
     durability: 'os',
     tailIntervalMs: null,
+    uploadOnCloseMs: 0,
     flushIntervalMs: intervalMs,
     garbageIntervalMs: intervalMs,
     garbageDelayMs: intervalMs,

@@ -26,7 +26,7 @@ const SWEEP_MS = 1000
 const IDS_AT_ONCE = 64
 /** The row of an id that nobody has used for so long is deleted. */
 const IDLE_ID_MS = 7 * 86_400_000
-const EXPIRY_INTERVAL_MS = 3_600_000
+export const EXPIRY_INTERVAL_MS = 3_600_000
 
 /** The unfinished transactions that a broker coordinates. */
 export interface Census {
@@ -85,7 +85,7 @@ export class Sweeps {
   /** Resolves when a sweep that has begun after the call has ended, and idle ids are deleted. */
   async catchUp(): Promise<void> {
     await this.#loop.run()
-    await this.#expire()
+    await this.expire()
   }
 
   /** A sweep under way is not waited for: it may be asking a shard that has no leader. */
@@ -96,7 +96,7 @@ export class Sweeps {
 
   async #sweep(): Promise<void> {
     await mapConcurrent([this.#notices?.look(), this.#meetDeadlines()], 2, begun => begun)
-    if (clock.monotonicMs() - this.#expiredAt >= EXPIRY_INTERVAL_MS) await this.#expire()
+    if (clock.monotonicMs() - this.#expiredAt >= EXPIRY_INTERVAL_MS) await this.expire()
   }
 
   async #meetDeadlines(): Promise<void> {
@@ -150,7 +150,8 @@ export class Sweeps {
     if (row !== undefined && isPrepared(row)) this.#finish(id, row)
   }
 
-  async #expire(): Promise<void> {
+  /** Deletes the rows of idle ids. */
+  async expire(): Promise<void> {
     const { store, leadership, now, logger } = this.#parts
     const since = now() - IDLE_ID_MS
     const isIdle = (row: TransactionRow): boolean => !isUnfinished(row) && row.changedAt <= since

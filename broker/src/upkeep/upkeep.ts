@@ -49,6 +49,14 @@ export class Upkeep {
     })
   }
 
+  /** The rules, each with its period. A run is one pass, whose failures are logged. */
+  get duties(): { periodMs: number; run(): Promise<void> }[] {
+    return this.#scheduled.map(one => ({
+      periodMs: one.rule.periodMs,
+      run: () => this.#runLogged(one),
+    }))
+  }
+
   /** One pass of each rule. Failures are logged. */
   async run(): Promise<void> {
     for (const one of this.#scheduled) await this.#runLogged(one)

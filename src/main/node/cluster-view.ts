@@ -48,7 +48,11 @@ export class ClusterView {
     })
   }
 
-  start(): void {
+  /** @param since by shard: the time from which the writes of earlier runs count */
+  start(since: readonly number[]): void {
+    for (const [shard, time] of since.entries()) {
+      this.#coveredAt.set(shard, Math.min(time, this.#openedAt))
+    }
     if (this.#node.members !== undefined) this.#loop.start()
   }
 

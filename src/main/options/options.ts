@@ -118,10 +118,15 @@ export interface MetastoreOptions extends OldOptions {
   flushIntervalMs?: number
   /**
    * Milliseconds between puts of committed writes that are not flushed yet: how much a lost disk
-   * costs. Each shard that was written to costs a put per interval. Default 5 000; null: never, and
-   * a lost disk costs up to flushIntervalMs.
+   * costs. Each shard that was written to costs a put per interval. Default 5 000; null: never, not
+   * even by close(), and a lost disk costs up to flushIntervalMs.
    */
   tailIntervalMs?: number | null
+  /**
+   * Milliseconds for which close() may wait for the bucket, to ship the last writes and to finish
+   * overdue background work. Default 5 000; 0: close() uploads nothing.
+   */
+  uploadOnCloseMs?: number
   /** Size at which a shard's memtable is flushed, 64 KiB to 1 GiB. Default 32 MiB. */
   memtableBytesMax?: number
   /** Size of the log at which flushes begin; it grows on until they have ended. Default 1 GiB. */
@@ -208,6 +213,7 @@ const OPTIONS = {
   repeatSlowRequests: withDefault(true, checkBoolean),
   flushIntervalMs: withDefault(600_000, INTERVAL_MS),
   tailIntervalMs: withDefault(5_000, orNull(INTERVAL_MS)),
+  uploadOnCloseMs: withDefault(5_000, duration(0)),
   memtableBytesMax: withDefault(32 * MIB, size(MEMTABLE_BYTES_MIN, 1024 * MIB)),
   logBytesMax: withDefault(1024 * MIB, size(0)),
   cacheBytesMax: withDefault(4096 * MIB, size(0)),

@@ -6,6 +6,7 @@
  * Answers that wait for a commit are no part of a tenure: the next leader may still commit them.
  */
 import type { MetastoreError } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
 import type { Call } from '../threads/calls.ts'
 import type { FrozenMemtable } from './memtables.ts'
 import { notLeading } from './not-leading.ts'
@@ -42,12 +43,17 @@ export class Tenure {
   /** Set by Storage while the tenure takes writes. */
   storage: TenureStorage | undefined
   hasEnded = false
+  /** By the monotonic clock. */
+  endedAt: number | undefined
+  readonly #led: LedShard
+  #sequenceAtEnd: number | undefined
   #isHandingOver = false
   readonly #onChange: (tenure: Tenure) => void
 
   /** @param onChange called when `takesWrites` has changed */
   constructor(shard: LedShard, term: number, onChange: (tenure: Tenure) => void) {
     this.shard = shard.number
+    this.#led = shard
     this.term = term
     this.sequenceBefore = shard.visibleSequence
     this.sequence = shard.visibleSequence
@@ -58,6 +64,11 @@ export class Tenure {
       send: (call, write) => shard.commit.send(this, call, write),
       refuse: (call, error) => shard.acknowledgements.release(call, error),
     })
+  }
+
+  /** The newest sequence that has taken effect here before the tenure's end. */
+  get committedSequence(): number {
+    return this.#sequenceAtEnd ?? this.#led.visibleSequence
   }
 
   /** Whether new work may begin: not after the end, and not while the shard is handed over. */
@@ -89,6 +100,8 @@ export class Tenure {
 
   end(error: MetastoreError): void {
     this.hasEnded = true
+    this.endedAt = clock.monotonicMs()
+    this.#sequenceAtEnd = this.#led.visibleSequence
     this.progress.fail(error)
     this.#stopWork()
   }

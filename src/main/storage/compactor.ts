@@ -57,6 +57,11 @@ export class Compactor {
     this.#loop.wake()
   }
 
+  /** Resolves when no compaction is due. @throws the error of an attempt */
+  async catchUp(): Promise<void> {
+    while (this.#pick(undefined) !== undefined) await this.#loop.next()
+  }
+
   /** Merges all tables into the deepest level. @throws the error of the attempt */
   compact(): Promise<void> {
     return this.#calls.run(async () => {

@@ -32,7 +32,10 @@ export class Flusher {
   #callers = 0
   /** Ends the wait for the deletes of transient rows; undefined until the oldest memtable waits. */
   #wait: AbortController | undefined
-  /** When the last flush was committed, or this flusher began, by the monotonic clock. */
+  /**
+   * When the last flush was committed, by the monotonic clock. Before the first one, it is when this
+   * flusher began, or when the inherited rows began to wait.
+   */
   lastFlushAt: number
 
   /**

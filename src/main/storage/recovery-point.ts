@@ -35,7 +35,10 @@ export function recoveryPointMs(
 }
 
 /** When the oldest row after the announced manifest reached this node; now if there is none. */
-export function unflushedSince({ manifest, memtables }: LocalShard, announced: number): number {
+export function unflushedSince(
+  { manifest, memtables }: Pick<LocalShard, 'manifest' | 'memtables'>,
+  announced: number,
+): number {
   const flushedSince =
     announced < (manifest?.lastSequence ?? 0) ? memtables.flushedSince : undefined
   return flushedSince ?? memtables.unflushedSince ?? clock.monotonicMs()

@@ -4,7 +4,7 @@
  */
 
 import { manifestName } from '../../codec/bucket/manifest.ts'
-import { sleep } from '../../shared/clock.ts'
+import { clock, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -40,6 +40,8 @@ export class ShardStorage {
   readonly collector: GarbageCollector
   /** Undefined when tails are not shipped. */
   readonly tail: TailShipper | undefined
+  /** Resolves when the work that takeOver() has found overdue has been tried. Never rejects. */
+  overdueWork: Promise<unknown> | undefined
   readonly #context: StorageContext
   readonly #shard: LocalShard
   readonly #collecting: Loop
@@ -49,6 +51,7 @@ export class ShardStorage {
   /** The watch of partlyUsedSince(), and the sequence after which it has all changes. */
   #partlyUsed: { readonly watch: ObjectWatch; since: number | undefined } | undefined
   readonly #partlyUsedTurns = new Slots(1)
+  #hasHadGarbageTurn = false
 
   /** @param names see ManifestCommitter */
   constructor(
@@ -92,6 +95,31 @@ export class ShardStorage {
         logger.warn({ shard: number, err }, 'a tail was not shipped, which will be retried')
       },
     })
+  }
+
+  /**
+   * Begins the work that an earlier run or leader has left, which may have ended before its timers.
+   * @param unflushedSince the time from which inherited rows count, by the monotonic clock
+   */
+  takeOver(unflushedSince: number, isGarbageOverdue: boolean): void {
+    const { flusher, compactor, committer } = this
+    const work: Promise<void>[] = []
+    if (committer.tenure.sequenceBefore > (this.#shard.manifest?.lastSequence ?? 0)) {
+      this.onTailTurn()
+      flusher.lastFlushAt = unflushedSince
+      if (clock.monotonicMs() - unflushedSince >= this.#context.options.flushIntervalMs) {
+        work.push(flusher.flush().then(() => compactor.catchUp()))
+      }
+    }
+    if (isGarbageOverdue && this.collector.isDue) work.push(this.#collecting.next())
+    // The loops log their failures, and retry.
+    this.overdueWork = Promise.allSettled(work)
+  }
+
+  /** A restore is known to find all writes up to here. */
+  get storedSequence(): number {
+    const { tail, committer } = this
+    return tail?.isBaseAnnounced ? tail.shippedSequence : committer.announcedSequence
   }
 
   /** Flushes. @returns the manifest that the bucket's pointer names then */
@@ -179,6 +207,7 @@ export class ShardStorage {
 
   /** Called once per `garbageIntervalMs`. */
   onGarbageTurn(): void {
+    this.#hasHadGarbageTurn = true
     if (this.collector.isDue || this.collector.wantsLook) this.#collecting.wake()
   }
 
@@ -204,7 +233,9 @@ export class ShardStorage {
   async #collectGarbage(): Promise<boolean> {
     await this.collector.look()
     if (!this.collector.isDue) return false
-    const round = await this.#context.slots.collections.run(() => this.collector.collect(false))
+    const round = await this.#context.slots.collections.run(() =>
+      this.collector.collect(false, !this.#hasHadGarbageTurn),
+    )
     return !round.isDone
   }
 }

@@ -13,9 +13,11 @@ import type { LocalShard } from '../shard/local-shard.ts'
 import { notLeading } from '../shard/not-leading.ts'
 import type { Tenure } from '../shard/tenure.ts'
 import { tasksAtOnce } from '../threads/io-pool.ts'
+import { FinalUpload } from './final-upload.ts'
 import { FlushSchedule } from './flush-schedule.ts'
 import { ClusterListing } from './keeper-watch.ts'
 import type { NextNames } from './manifest-committer.ts'
+import type { PastRuns } from './past-runs.ts'
 import { ageMs, recoveryPointMs } from './recovery-point.ts'
 import { ShardStorage } from './shard-storage.ts'
 import { startShardTurns, togetherWhileLight } from './shard-turns.ts'
@@ -25,6 +27,8 @@ import { TransientRows } from './transient-rows.ts'
 
 /** Each has some 20 MiB at most, on the main thread and on its I/O thread. */
 const SHIPMENTS_MAX = 8
+/** A shard that comes to this node later is no part of its start, but of a failover. */
+const START_MS = 30_000
 const HOUR_MS = 3_600_000
 
 export interface StorageOptions
@@ -41,6 +45,7 @@ export class Storage {
   }
   readonly transient: TransientRows = new TransientRows()
   readonly cancelled: CancelledRetirements
+  readonly finalUpload: FinalUpload
   readonly #context: StorageContext & StorageOptions
   readonly #openedAt: number
   /** By number; undefined for a shard that another node leads. */
@@ -51,6 +56,9 @@ export class Storage {
   readonly #ending = new Map<number, Promise<void>>()
   readonly #schedule: FlushSchedule
   readonly #turns: readonly Loop[]
+  #pastRuns: PastRuns | undefined
+  /** The shards whose garbage is to be collected as soon as this node leads them, and until when. */
+  #overdue: { readonly shards: Set<number>; readonly until: number } | undefined
   #isClosed = false
 
   constructor(storage: StorageOptions) {
@@ -71,6 +79,7 @@ export class Storage {
     this.#context = { ...storage, slots, counts, clusterListing, transient, cancelled }
     this.#openedAt = clock.monotonicMs()
     this.#shards = shards.map(() => undefined)
+    this.finalUpload = new FinalUpload(this.#context, shard => this.#shards[shard])
     this.#schedule = new FlushSchedule({
       candidateOf: shard => this.#shards[shard]?.flusher,
       shards: shards.length,
@@ -92,9 +101,18 @@ export class Storage {
     ]
   }
 
+  /** To be called before the first tenure. */
+  continueAfter(pastRuns: PastRuns): void {
+    this.#pastRuns = pastRuns
+    const { garbageIntervalMs } = this.#context.options
+    if (garbageIntervalMs === null || !pastRuns.isOverdue(garbageIntervalMs)) return
+    this.#overdue = { shards: new Set(this.#shards.keys()), until: clock.monotonicMs() + START_MS }
+  }
+
   /** Works for a tenure that has begun to take writes, until it stops. */
   async begin(shard: LocalShard, tenure: Tenure): Promise<void> {
     const { number } = shard
+    this.finalUpload.onTenure(shard, tenure)
     await this.#ending.get(number)
     if (this.#isClosed || !tenure.takesWrites || tenure.storage !== undefined) return
     const led = new ShardStorage(this.#context, shard, tenure, this.#names.get(number))
@@ -103,10 +121,20 @@ export class Storage {
       flush: frozen => led.flusher.enqueue(frozen),
       end: () => this.#end(number, led),
     }
+    const unflushedSince = this.#pastRuns?.unflushedSince(shard.manifest) ?? clock.monotonicMs()
+    led.takeOver(unflushedSince, this.#takesOverdueTurn(number))
+  }
+
+  /** True at most once for a shard. All shards of a node collect one after the other. */
+  #takesOverdueTurn(shard: number): boolean {
+    if (!this.#overdue?.shards.delete(shard)) return false
+    // The only voter leads as soon as it has replayed its log, however long that takes.
+    return this.#context.log.isOnlyVoter(shard) || clock.monotonicMs() < this.#overdue.until
   }
 
   #end(shard: number, ended: ShardStorage): void {
     this.#shards[shard] = undefined
+    this.finalUpload.onStored(shard, ended.storedSequence)
     this.#names.set(shard, ended.committer.nextNames)
     const end = ended.close(notLeading(shard)).finally(() => this.#ending.delete(shard))
     this.#ending.set(shard, end)
@@ -147,12 +175,16 @@ export class Storage {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#schedule.close()
+    this.finalUpload.stop()
     for (const loop of this.#turns) void loop.close()
     const closed = new MetastoreError('CLOSED', 'the metastore is closed')
     // Without a majority a commit may never come.
     for (const shard of this.#context.shards) shard.tenure?.progress.fail(closed)
     await Promise.all(this.#shards.map(led => led?.close(closed)))
     await Promise.all(this.#ending.values())
+    for (const [shard, led] of this.#shards.entries()) {
+      if (led !== undefined) this.finalUpload.onStored(shard, led.storedSequence)
+    }
     // A flusher holds its frozen memtables, and a caller may keep a store that is closed.
     this.#shards.fill(undefined)
     for (const { tenure } of this.#context.shards) if (tenure) tenure.storage = undefined

@@ -28,6 +28,7 @@ import { packBatches } from '../../shared/threads/packed-batches.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import type { Tenure } from '../shard/tenure.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
 import { ageMs, unflushedSince } from './recovery-point.ts'
 import type { StorageContext } from './storage-context.ts'
@@ -36,6 +37,18 @@ import type { StorageContext } from './storage-context.ts'
 const READ_BYTES = 256 * 1024
 /** An object is full at this size. The last read may exceed it. */
 const OBJECT_BYTES = 4 * 1024 * 1024
+
+/** The shard, or the state in which a former leader has left it (final-upload.ts). */
+type ShippedShard = Pick<
+  LocalShard,
+  'number' | 'uuid' | 'manifest' | 'memtables' | 'visibleSequence'
+> & { readonly progress: { readonly index: number } }
+
+/** The manifest that the bucket's pointer names, and the tenure that ships. */
+type Announcer = Pick<
+  ManifestCommitter,
+  'announced' | 'announcedSequence' | 'isAnnounced' | 'announce'
+> & { readonly tenure: Pick<Tenure, 'term' | 'sequenceBefore'> }
 
 export interface Shipment {
   /** Bytes of the object; 0: none was put. */
@@ -76,8 +89,8 @@ interface Put extends Reach {
 
 export class TailShipper {
   readonly #context: StorageContext
-  readonly #shard: LocalShard
-  readonly #committer: ManifestCommitter
+  readonly #shard: ShippedShard
+  readonly #committer: Announcer
   /** The last row and log entry in the manifest that this tenure began with. */
   readonly #base: number
   readonly #baseIndex: number
@@ -96,7 +109,7 @@ export class TailShipper {
   #shipping: Promise<Shipment> | undefined
   #isClosed = false
 
-  constructor(context: StorageContext, shard: LocalShard, committer: ManifestCommitter) {
+  constructor(context: StorageContext, shard: ShippedShard, committer: Announcer) {
     this.#context = context
     this.#shard = shard
     this.#committer = committer

@@ -1,0 +1,177 @@
+/**
+ * Uploads what the bucket lacks when a node closes.
+ *
+ * Invariants
+ *  1. A node is responsible for all writes that were committed when its last tenure of a shard
+ *     ended. So the bucket has every acknowledged write once all nodes have closed, in whatever
+ *     order, and a node needs neither a majority nor a successor for its part.
+ *  2. A former leader ships no row of a later term. Read replicas list tail objects in the order of
+ *     their terms, and would miss such a row if a later leader relied on it.
+ *  3. The report names each shard of which the bucket is not known to have these writes.
+ */
+import type { CloseReport, UnshippedWrites } from '../../api.ts'
+import { encodeManifest } from '../../codec/bucket/manifest.ts'
+import { MetastoreError } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
+import { waitUntil } from '../base/waits.ts'
+import type { LocalShard } from '../shard/local-shard.ts'
+import type { Tenure } from '../shard/tenure.ts'
+import type { ShardStorage } from './shard-storage.ts'
+import type { StorageContext } from './storage-context.ts'
+import { TailShipper } from './tail-shipper.ts'
+
+/** Each attempt retries its requests by itself, so a failure is seldom a passing one. */
+const FAILURES_MAX = 3
+const WAIT_STEP_MS = 100
+
+/** This node's last tenure of a shard. */
+interface Duty {
+  readonly shard: LocalShard
+  readonly tenure: Tenure
+  /** The bucket is known to have all writes up to here. */
+  storedSequence: number
+  /** The error of the last attempt, if that has failed. */
+  error?: unknown
+}
+
+export class FinalUpload {
+  readonly #context: StorageContext
+  readonly #ledOf: (shard: number) => ShardStorage | undefined
+  readonly #duties = new Map<number, Duty>()
+  /** Those of shards that this node leads no more. */
+  readonly #shippers = new Set<TailShipper>()
+  #isClosing = false
+  #isStopped = false
+
+  /** @param ledOf undefined unless the shard's tenure takes writes */
+  constructor(context: StorageContext, ledOf: (shard: number) => ShardStorage | undefined) {
+    this.#context = context
+    this.#ledOf = ledOf
+  }
+
+  /** The tenure takes writes. */
+  onTenure(shard: LocalShard, tenure: Tenure): void {
+    if (this.#isClosing) return
+    const storedSequence = this.#duties.get(shard.number)?.storedSequence ?? 0
+    this.#duties.set(shard.number, { shard, tenure, storedSequence })
+  }
+
+  /** The bucket has all writes of the shard up to the sequence. */
+  onStored(shard: number, sequence: number): void {
+    const duty = this.#duties.get(shard)
+    if (duty !== undefined) duty.storedSequence = Math.max(duty.storedSequence, sequence)
+  }
+
+  /**
+   * The node accepts no more writes, so later tenures bring no duty.
+   * @param coveredAt see ClusterView.coveredAt()
+   */
+  beginClose(coveredAt: (shard: number) => number): void {
+    this.#isClosing = true
+    for (const [number, { tenure }] of this.#duties) {
+      // A later leader has reported that the bucket has them.
+      if (tenure.endedAt !== undefined && tenure.endedAt < coveredAt(number)) {
+        this.#duties.delete(number)
+      }
+    }
+  }
+
+  /**
+   * Follows beginClose(). Ends after `uploadOnCloseMs`, or at stop(). report() has its failures.
+   * @param whileWaiting is called repeatedly while the upload takes long
+   */
+  async run(whileWaiting: () => Promise<void>): Promise<void> {
+    const { uploadOnCloseMs } = this.#context.options
+    const deadline = clock.monotonicMs() + uploadOnCloseMs
+    const duties = uploadOnCloseMs > 0 ? [...this.#duties.values()] : []
+    const work = Promise.all(duties.map(duty => this.#upload(duty)))
+    while (!this.#isStopped && clock.monotonicMs() < deadline) {
+      if (await waitUntil(Math.min(deadline, clock.monotonicMs() + WAIT_STEP_MS), work)) break
+      await whileWaiting()
+    }
+    this.stop()
+    for (const [number, duty] of this.#duties) {
+      // No caller can be told of a later commit, which would be one of garbage collection.
+      const isFinal = duty.shard.acknowledgements.underWay.count === 0
+      if (isFinal && !this.#lacksWrites(duty)) this.#duties.delete(number)
+    }
+  }
+
+  /** No further attempt begins. Those in flight end with the I/O pool. */
+  stop(): void {
+    this.#isStopped = true
+    for (const shipper of this.#shippers) void shipper.close()
+  }
+
+  /** For a node that has ended. */
+  report(): CloseReport {
+    const unshipped = [...this.#duties.values()]
+      .filter(duty => this.#lacksWrites(duty))
+      .map(({ shard, tenure, storedSequence, error }): UnshippedWrites => {
+        const { committedSequence } = tenure
+        const cause = error instanceof Error && { cause: error.message }
+        return { shard: shard.number, shippedSequence: storedSequence, committedSequence, ...cause }
+      })
+    return { unshipped: unshipped.sort((a, b) => a.shard - b.shard) }
+  }
+
+  #lacksWrites(duty: Duty): boolean {
+    const { number } = duty.shard
+    this.onStored(number, this.#ledOf(number)?.storedSequence ?? 0)
+    return duty.storedSequence < duty.tenure.committedSequence
+  }
+
+  async #upload(duty: Duty): Promise<void> {
+    await this.#ship(duty)
+    // A process that is always short-lived has no other time for this work, which may write rows.
+    await this.#ledOf(duty.shard.number)?.overdueWork
+    if (duty.error === undefined) await this.#ship(duty)
+  }
+
+  async #ship(duty: Duty): Promise<void> {
+    const { number } = duty.shard
+    const shipsTails = this.#context.options.tailIntervalMs !== null
+    for (let failures = 0; failures < FAILURES_MAX; ) {
+      if (this.#isStopped || !this.#lacksWrites(duty)) return
+      const led = this.#ledOf(number)
+      try {
+        // Even without tails, rows that are flushed count only once the pointer names them.
+        if (!shipsTails) return await led?.committer.announce()
+        await (led === undefined ? this.#shipAsFormerLeader(duty) : led.shipVisible())
+        duty.error = undefined
+      } catch (error) {
+        if (this.#isStopped) return
+        duty.error = error
+        failures++
+      }
+    }
+  }
+
+  /** Takes no step through Raft: committed rows and manifests are the same on every node. */
+  async #shipAsFormerLeader({ shard, tenure }: Duty): Promise<void> {
+    const { io, claim } = this.#context
+    const { number, uuid, manifest, memtables } = shard
+    const { term, committedSequence, progress } = tenure
+    const source = { number, uuid, manifest, memtables, progress: { index: progress.index } }
+    const announcedSequence = manifest?.lastSequence ?? 0
+    if (manifest !== null) {
+      await claim.check()
+      // If the pointer names a newer manifest, that one has these rows too.
+      await io.run({ type: 'moveCommitted', manifest: encodeManifest(manifest) })
+    }
+    if (this.#isStopped) return
+    const shipper = new TailShipper(
+      this.#context,
+      { ...source, visibleSequence: committedSequence },
+      {
+        ...{ announced: manifest, announcedSequence, isAnnounced: true, announce: async () => {} },
+        tenure: { term, sequenceBefore: committedSequence },
+      },
+    )
+    this.#shippers.add(shipper)
+    await shipper.shipCommitted().finally(() => this.#shippers.delete(shipper))
+    this.onStored(number, shipper.shippedSequence)
+    if (shipper.hasShipped(committedSequence)) return
+    throw new MetastoreError('UNAVAILABLE', `the log of shard ${number} was truncated meanwhile`)
+  }
+}
