@@ -228,8 +228,8 @@ for (const [what, faultOf] of WEATHER) {
     const startedAt = performance.now()
     await write(300)
     while (performance.now() - startedAt < 1_000) await write(5)
+    await until('the bucket is called', () => bucket.calls.length > calls)
     const { tail } = await store.status()
-    assert.ok(bucket.calls.length > calls)
     if (what === 'fails') assert.ok(tail !== null && tail.lagMs > 0)
     bucket.plan = () => null
     await bucket.settled()
