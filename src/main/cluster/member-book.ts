@@ -4,6 +4,9 @@
  * is kept in dataDir/members.json. Members send each other the same bytes:
  *
  *   {"format":"waymark-members","version":1,"change":3,"members":[{nodeId,host,port}],...}
+ *
+ * The stored list decides who is a member, and only a change of members rewrites it. If the options
+ * have another address for a member, nobody knows which one is newer, so both are dialled.
  */
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -14,7 +17,7 @@ import { writeDurably } from '../../shared/files/durable-file.ts'
 import { whenMissing } from '../../shared/files/when-missing.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
 import { Slots } from '../base/slots.ts'
-import type { Member } from '../net/options.ts'
+import { isSameAddress, type Member } from '../net/options.ts'
 
 const FORMAT = 'waymark-members'
 const VERSION = 1
@@ -28,18 +31,21 @@ export interface MemberList {
 }
 
 /** The part of MemberBook that a simulation replaces. */
-export type KnownMembers = Pick<MemberBook, 'list' | 'adopt'> & Partial<Pick<MemberBook, 'close'>>
+export type KnownMembers = Pick<MemberBook, 'list' | 'adopt'> &
+  Partial<Pick<MemberBook, 'close' | 'fallbacks'>>
 
 export class MemberBook {
   readonly #dataDir: string
+  readonly #configured: readonly Member[]
   #list: MemberList
   readonly #writes = new Slots(1)
   #isClosed = false
   /** Called with each list that replaces this node's. */
   onChange: ((members: readonly Member[]) => void) | undefined
 
-  private constructor(dataDir: string, list: MemberList) {
+  private constructor(dataDir: string, list: MemberList, configured: readonly Member[]) {
     this.#dataDir = dataDir
+    this.#configured = configured
     this.#list = list
   }
 
@@ -48,11 +54,20 @@ export class MemberBook {
     const path = join(dataDir, FILE)
     const bytes = await readFile(path).catch(whenMissing(undefined))
     const list = bytes === undefined ? { change: 0, members: initial } : decodeMembers(bytes, path)
-    return new MemberBook(dataDir, list)
+    return new MemberBook(dataDir, list, initial)
   }
 
   get list(): MemberList {
     return this.#list
+  }
+
+  /** The members that have another address in the options than in the list, with that address. */
+  get fallbacks(): Member[] {
+    return this.#configured.filter(configured =>
+      this.#list.members.some(
+        listed => listed.nodeId === configured.nodeId && !isSameAddress(listed, configured),
+      ),
+    )
   }
 
   /** Replaces the list, durably, if the other one is newer. @returns whether it is */

@@ -104,3 +104,7 @@ export function isLoopback(host: string): boolean {
 export function addressText({ host, port }: PeerAddress): string {
   return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`
 }
+
+export function isSameAddress(one: PeerAddress, other: PeerAddress): boolean {
+  return one.host === other.host && one.port === other.port
+}
