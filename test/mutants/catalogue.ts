@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
 import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
+import { CONNECTION_MUTANTS } from './rules/connections.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
@@ -37,4 +38,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
   ...ISOLATION_MUTANTS,
+  ...CONNECTION_MUTANTS,
 ]

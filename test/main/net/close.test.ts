@@ -16,6 +16,7 @@ import {
   closeAll,
   connectAll,
   connectRaw,
+  connectWithBypasses,
   HELD,
   HOST,
   Member,
@@ -24,11 +25,14 @@ import {
 
 afterEach(cleanUp)
 
+/** The interval gives each connection a bypass, as in every cluster. */
+const BEATING = { heartbeatIntervalMs: 100 }
+
 test('close rejects what waits, and leaves no socket, server or timer', async () => {
   const before = handles()
-  const members = [await Member.start(1), await Member.start(2), await Member.start(3)]
+  const members = await Promise.all([1, 2, 3].map(nodeId => Member.start(nodeId, BEATING)))
   const [one, two] = members
-  await connectAll(members)
+  await connectWithBypasses(members)
   const waiting = [one.ask(2, HELD), one.ask(3, HELD), two.ask(1, HELD)]
   await until(() => members.every(({ held }) => held.length === 1))
   assert.notDeepEqual(handles(), before)

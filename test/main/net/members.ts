@@ -107,6 +107,18 @@ export async function connectAll(members: readonly Member[]): Promise<void> {
   await until(() => members.every(member => linksUp(member) === members.length - 1))
 }
 
+/** As connectAll(), for members with a heartbeat interval: each connection also has its bypass. */
+export async function connectWithBypasses(members: readonly Member[]): Promise<void> {
+  await connectAll(members)
+  const connections = 2 * (members.length - 1)
+  await until('all bypasses', () =>
+    members.every(({ transport }) => {
+      const { connectionsMade, connectionsTaken } = transport.counters()
+      return Math.min(connectionsMade, connectionsTaken) >= connections
+    }),
+  )
+}
+
 export async function closeAll(members: readonly Member[]): Promise<void> {
   await Promise.all(members.map(({ transport }) => transport.close()))
 }

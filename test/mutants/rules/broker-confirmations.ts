@@ -125,4 +125,18 @@ export const BROKER_CONFIRMATION_MUTANTS: readonly Mutant[] = [
     replacement: '',
     test: [TOPICS, 'a commit is one write'],
   },
+  {
+    rule: 'a row that the replica lacks is a changed row',
+    file: 'broker/src/transactions/ledger.ts',
+    find: ': before === now',
+    replacement: ': true',
+    test: [LAG, 'lacks altogether'],
+  },
+  {
+    rule: 'only a prepared row shows that the replica has the commit',
+    file: 'broker/src/transactions/finishing.ts',
+    find: ' && isPrepared(found)',
+    replacement: '',
+    test: [LAG, 'still ongoing in the replica'],
+  },
 ]
