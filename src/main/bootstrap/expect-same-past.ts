@@ -20,6 +20,7 @@ import { decodeConfState } from '../../codec/raft/conf-state.ts'
 import { decodeGroupBase } from '../../codec/raft/group-base.ts'
 import { lastSequenceOf } from '../../codec/row-batch.ts'
 import type { NewestNames } from '../../shared/bucket/io-tasks.ts'
+import { namingFile } from '../../shared/files/naming-file.ts'
 import { judgeLog } from '../log/judge-log.ts'
 import { ENTRY_KIND, expectKnownKind } from '../log/replicated-log.ts'
 import { scanSegment } from '../log/segment-reader.ts'
@@ -103,13 +104,14 @@ async function readLog(directory: string, shards: number, nodeId: number): Promi
   }
   const names = (await readdir(directory)).filter(name => parseSegmentName(name) !== null)
   for (const name of names.sort()) {
-    const bytes = new Uint8Array(await readFile(join(directory, name)))
+    const path = join(directory, name)
+    const bytes = new Uint8Array(await readFile(path).catch(namingFile(path)))
     scanSegment(bytes, record => {
       const { type, kind, group, term, index, payloadStart, payloadBytes } = record
       const payload = bytes.subarray(payloadStart, payloadStart + payloadBytes)
       if (type === LOG_CONFIGURATION) noteVoters(group, payload)
       if (type === LOG_SEGMENT_HEADER) {
-        for (const state of decodeSegmentHeader(bytes, record, join(directory, name)).groups) {
+        for (const state of decodeSegmentHeader(bytes, record, path).groups) {
           if (state.configuration) noteVoters(state.group, state.configuration.bytes)
         }
       }
