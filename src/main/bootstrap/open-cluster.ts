@@ -1,6 +1,5 @@
 /** Finds the cluster that a dataDir belongs to; an empty dataDir gets a new or a restored one. */
 import type { RestoreReport } from '../../api.ts'
-import { originKey } from '../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
 import type { CheckedOptions } from '../options/options.ts'
@@ -13,6 +12,7 @@ import { reachBucket } from './read-cluster.ts'
 import { restoreCluster } from './restore-cluster.ts'
 import type { RestoreRequest } from './restore-request.ts'
 import { expectShardCount } from './shard-count.ts'
+import { abandonUnfinished, hasOrigins } from './unfinished-creation.ts'
 
 export interface OpenedCluster {
   readonly cluster: ClusterFile
@@ -45,7 +45,11 @@ export async function openCluster(
   }
   await dataDir.expectNew()
   await reachBucket(io, options, restore === undefined)
-  if (restore !== undefined) return await restoreCluster(dataDir, io, options, restore)
+  if (restore !== undefined) {
+    // Without its clusterId, an attempt is not continued: the source may have a newer state by now.
+    await abandonUnfinished(dataDir, io, options, restore.sourceId)
+    return await restoreCluster(dataDir, io, options, restore)
+  }
   await expectNoBrokenRestore(dataDir, io, options)
   if (options.cluster === undefined) return { cluster: await createCluster(dataDir, io, options) }
   return { cluster: await joinCluster(dataDir, io, options, options.cluster) }
@@ -77,10 +81,12 @@ async function expectNoBrokenRestore(
   { clusterId, cluster }: CheckedOptions,
 ): Promise<void> {
   const begun = await dataDir.readIntent()
-  if (begun === undefined || begun.clusterId !== clusterId) return
+  if (begun === undefined) return
+  // A cluster of one without a clusterId continues with the id that it finds.
+  if (begun.clusterId !== clusterId && (clusterId !== undefined || cluster !== undefined)) return
   // Another node has restored the cluster, and this node has only begun to join it.
   if (begun.founders?.[0] !== cluster?.nodeId) return
-  if ((await io.run({ type: 'read', key: originKey(begun.shards[0]) })) === null) return
+  if (!(await hasOrigins(io, begun))) return
   throw conflict(`a restore or load into dataDir ${dataDir.path} was interrupted; run it again`)
 }
 
