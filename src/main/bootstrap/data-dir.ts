@@ -9,8 +9,9 @@
  *   replica.json    only of a read replica: its id (node-file.ts)
  *   log/            the Raft log (docs/inside/formats.md, "The log")
  *   cache/          copies of tables, under their names in the bucket
+ *   reserve/        room for a start on a full disk (disk-room.ts)
  */
-import { fstatSync } from 'node:fs'
+import { existsSync, fstatSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type ClusterFile, decodeCluster, encodeCluster } from '../../codec/bucket/cluster-file.ts'
@@ -25,12 +26,16 @@ import {
 } from '../../codec/files/node-file.ts'
 import { parseSegmentName } from '../../codec/log/segment-header.ts'
 import { makeDirectories, writeDurably } from '../../shared/files/durable-file.ts'
+import { namingFile } from '../../shared/files/naming-file.ts'
 import { whenMissing } from '../../shared/files/when-missing.ts'
 import { isSameFileTime, renameOver, syncDirectory } from '../../shared/system/disk.ts'
 import { type FileLock, SOCKETS_SUFFIX, tryLockFile } from '../../shared/system/file-lock.ts'
 import { expectKnownSystem } from '../../shared/system/host.ts'
 import { expectSyncs } from '../../shared/system/permission-model.ts'
+import { DiskRoom, lacksRoom } from './disk-room.ts'
 
+const LOG_DIRECTORY = 'log'
+const CACHE_DIRECTORY = 'cache'
 const CLUSTER_FILE = 'cluster.json'
 const INTENT_FILE = 'cluster.json.creating'
 const NODE_FILE = 'node.json'
@@ -55,10 +60,12 @@ export const REPLACE_NODE: string =
 
 export class DataDir {
   readonly path: string
+  readonly room: DiskRoom
   readonly #lock: FileLock
 
-  private constructor(path: string, lock: FileLock) {
+  private constructor(path: string, room: DiskRoom, lock: FileLock) {
     this.path = path
+    this.room = room
     this.#lock = lock
   }
 
@@ -72,9 +79,19 @@ export class DataDir {
     await expectSyncs()
     const path = resolve(dataDir)
     await makeDirectories(path, 0o700)
-    const lock = await tryLockFile(join(path, 'LOCK'), 0o600)
+    const [reserve, log, cache] = ['reserve', LOG_DIRECTORY, CACHE_DIRECTORY].map(name =>
+      join(path, name),
+    )
+    const room = new DiskRoom({ reserve, log, cache })
+    // Without the native addon, the lock needs an inode.
+    const lock = await room.borrow(() => tryLockFile(join(path, 'LOCK'), 0o600))
     if (lock === undefined) throw conflict(`dataDir ${path} is open in another process or instance`)
-    return new DataDir(path, lock)
+    // A process may have died between a rename and its sync, and a start relies on what it finds.
+    await syncDirectory(path).catch(error => {
+      lock.release()
+      throw error
+    })
+    return new DataDir(path, room, lock)
   }
 
   close(): void {
@@ -98,11 +115,11 @@ export class DataDir {
   }
 
   get logDirectory(): string {
-    return join(this.path, 'log')
+    return join(this.path, LOG_DIRECTORY)
   }
 
   get cacheDirectory(): string {
-    return join(this.path, 'cache')
+    return join(this.path, CACHE_DIRECTORY)
   }
 
   // -------------------------------------------------------------- creation
@@ -137,7 +154,7 @@ export class DataDir {
 
   /** The cluster of an interrupted creation; undefined when there is none, or it is damaged. */
   async readIntent(): Promise<ClusterFile | undefined> {
-    return (await unlessCorrupt(this.#read(INTENT_FILE, decodeCluster))) ?? undefined
+    return (await unlessCorrupt(readSmallFile(this.path, INTENT_FILE, decodeCluster))) ?? undefined
   }
 
   /** Removes what an interrupted creation has left: nothing of it was acknowledged. */
@@ -172,15 +189,12 @@ export class DataDir {
 
   /** Undefined when dataDir has no cluster. @throws CORRUPTION */
   readCluster(): Promise<ClusterFile | undefined> {
-    return this.#read(CLUSTER_FILE, decodeCluster)
+    return readSmallFile(this.path, CLUSTER_FILE, decodeCluster)
   }
 
   /** @throws CORRUPTION, also when the file is missing */
-  async readNode(): Promise<NodeFile> {
-    const node = await this.#read(NODE_FILE, decodeNode)
-    if (node !== undefined) return node
-    const file = join(this.path, NODE_FILE)
-    throw corruption(`${file} is missing, which says which node this is`, { file })
+  readNode(): Promise<NodeFile> {
+    return readNodeIn(this.path)
   }
 
   async writeNode(node: NodeFile): Promise<void> {
@@ -189,21 +203,30 @@ export class DataDir {
 
   /** Undefined when dataDir does not belong to a read replica. @throws CORRUPTION */
   readReplica(): Promise<ReplicaFile | undefined> {
-    return this.#read(REPLICA_FILE, decodeReplica)
+    return readSmallFile(this.path, REPLICA_FILE, decodeReplica)
   }
 
   async writeReplica(replica: ReplicaFile): Promise<void> {
     await writeDurably(this.path, REPLICA_FILE, encodeReplica(replica))
   }
+}
 
-  async #read<T>(
-    name: string,
-    decode: (bytes: Uint8Array, file: string) => T,
-  ): Promise<T | undefined> {
-    const path = join(this.path, name)
-    const bytes = await readFile(path).catch(whenMissing(undefined))
-    return bytes === undefined ? undefined : decode(bytes, path)
-  }
+async function readSmallFile<T>(
+  dataDir: string,
+  name: string,
+  decode: (bytes: Uint8Array, file: string) => T,
+): Promise<T | undefined> {
+  const path = join(dataDir, name)
+  const bytes = await readFile(path).catch(whenMissing(undefined)).catch(namingFile(path))
+  return bytes === undefined ? undefined : decode(bytes, path)
+}
+
+/** As DataDir.readNode(). The directory need not be open. */
+export async function readNodeIn(dataDir: string): Promise<NodeFile> {
+  const node = await readSmallFile(dataDir, NODE_FILE, decodeNode)
+  if (node !== undefined) return node
+  const file = join(dataDir, NODE_FILE)
+  throw corruption(`${file} is missing, which says which node this is`, { file })
 }
 
 /** Replaces cluster.json in a dataDir that is open. */
@@ -212,17 +235,35 @@ export async function writeClusterFile(dataDir: string, cluster: ClusterFile): P
 }
 
 /** Errors of a path that never becomes usable by trying again. */
-const WRONG_PATH = /^(EACCES|EPERM|EROFS|ENOTDIR|EEXIST|EISDIR|ELOOP|ENAMETOOLONG)$/
+const WRONG_PATH = /^(EACCES|EPERM|ENOTDIR|EEXIST|EISDIR|ELOOP|ENAMETOOLONG)$/
 
 /** Turns an error of the system into one that says which option it is about. */
 export function asOpenError(error: unknown, dataDir: string): unknown {
-  const { code = '', syscall, message } = error as NodeJS.ErrnoException
-  if (error instanceof MetastoreError || syscall === undefined) return error
+  const { code = '', syscall = '', message } = error as NodeJS.ErrnoException
+  // The log reports a failed sync as EIO, without a system call.
+  if (error instanceof MetastoreError || (syscall === '' && code !== 'EIO')) return error
   const isNetwork = ['listen', 'bind', 'getaddrinfo'].includes(syscall)
   const place = isNetwork ? 'cluster.listen' : `dataDir ${resolve(dataDir)}`
-  return new MetastoreError(
-    WRONG_PATH.test(code) ? 'INVALID_REQUEST' : 'UNAVAILABLE',
-    `${place} cannot be used: ${message}`,
-    { cause: error },
-  )
+  // A file system turns read-only after an error, so only a path that never was a dataDir is wrong.
+  const isWrong = WRONG_PATH.test(code) || (code === 'EROFS' && !existsSync(dataDir))
+  const text = `${place} cannot be used: ${message}`
+  if (isWrong) return new MetastoreError('INVALID_REQUEST', text, { cause: error })
+  return new MetastoreError('UNAVAILABLE', text + adviceFor(error), { cause: error })
+}
+
+function adviceFor(error: unknown): string {
+  const { code } = error as NodeJS.ErrnoException
+  if (code === 'EROFS') {
+    return (
+      '. Its disk is read-only: it was mounted so, or has had an error. Check the kernel log, ' +
+      'repair the file system, and mount it for writing'
+    )
+  }
+  if (code === 'EIO') {
+    return (
+      '. Its disk has failed: check the kernel log. If the error persists, replace this node, or ' +
+      'restore a single node from the bucket'
+    )
+  }
+  return lacksRoom(error) ? '. Its disk is full: free some space or inodes' : ''
 }

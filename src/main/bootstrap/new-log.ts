@@ -27,10 +27,11 @@ export interface RestoredGroup {
 export async function writeNewLog(
   groups: readonly RestoredGroup[],
   { logDirectory }: DataDir,
-  { durability, logger }: CheckedOptions,
+  { logger }: CheckedOptions,
 ): Promise<void> {
   const log = await DiskLog.open({
-    ...{ directory: logDirectory, durability, logger },
+    // With 'os', only close() would sync the log, and it reports no failure.
+    ...{ directory: logDirectory, durability: 'fsync', logger },
     onFatal: error => logger.error({ err: error }, 'the new log failed'),
   })
   try {

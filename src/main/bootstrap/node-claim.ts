@@ -10,7 +10,6 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { hostname } from 'node:os'
 import { claimKey, clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import {
   type ClusterFile,
@@ -21,6 +20,7 @@ import { conflict, invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import {
   decodeClaim,
   encodeClaim,
+  lastOpening,
   type NodeFile,
   type Opening,
   openedText,
@@ -32,7 +32,9 @@ import { sharedRuns } from '../base/slots.ts'
 import { writerOf } from '../options/format-limit.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import { expectNoCopy, placeOf, warnIfDisplaced, wayBack } from './copies.ts'
 import { type DataDir, REPLACE_NODE } from './data-dir.ts'
+import { lacksRoom } from './disk-room.ts'
 import { expectSamePast } from './expect-same-past.ts'
 import { growCluster, withFounders } from './grow-cluster.ts'
 import { needsProbe } from './probe-bucket.ts'
@@ -47,7 +49,14 @@ export interface NodeClaimOptions {
   readonly isGrowing?: boolean
   readonly options: Pick<
     CheckedOptions,
-    'objectStore' | 'dataFormatMax' | 'takeOver' | 'logger' | 'garbageDelayMs'
+    | 'objectStore'
+    | 'dataFormatMax'
+    | 'takeOver'
+    | 'logger'
+    | 'garbageDelayMs'
+    | 'logBytesMax'
+    | 'cluster'
+    | 'tailIntervalMs'
   >
   /** Called when another copy of dataDir was opened: this store must end. */
   readonly onLost: (error: MetastoreError) => void
@@ -57,6 +66,8 @@ export interface NodeClaimOptions {
 
 export class NodeClaim {
   readonly guard: RetirementGuard
+  /** When dataDir was opened before this opening, in ms since 1970; undefined at the first one. */
+  readonly previousOpenedAt: number | undefined
   readonly #options: NodeClaimOptions
   readonly #key: string
   readonly #nodeId: number
@@ -65,15 +76,16 @@ export class NodeClaim {
   private constructor(
     options: NodeClaimOptions,
     key: string,
-    nodeId: number,
+    node: NodeFile,
     opening: Opening,
     guard: RetirementGuard,
   ) {
     this.guard = guard
     this.#options = options
     this.#key = key
-    this.#nodeId = nodeId
+    this.#nodeId = node.nodeId
     this.#opening = opening
+    this.previousOpenedAt = lastOpening(node)?.openedAt
   }
 
   /**
@@ -87,8 +99,7 @@ export class NodeClaim {
     const { takeOver, objectStore } = options.options
     const store = storeName(objectStore)
     const node = await dataDir.readNode()
-    const isCopy = node.openLock !== null && !dataDir.hasLockName(node.openLock)
-    if (isCopy && !takeOver) throw copiedWhileOpen(options, node)
+    if (!takeOver) await expectNoCopy(options, node)
 
     const key = claimKey(cluster.clusterId, node.nodeId)
     const guard = new RetirementGuard(io, cluster, options.options)
@@ -121,28 +132,31 @@ export class NodeClaim {
     // The store has crashed. After an orderly close, the claim is proof enough.
     if (node.openLock !== null) await expectSamePast(dataDir, io, cluster, node.nodeId, store)
 
-    const place = `${hostname()}:${dataDir.path}`
+    if (!takeOver) warnIfDisplaced(options, node)
+
     const opening = {
       instance: randomUUID(),
       openedAt: clock.wallMs(),
-      place,
+      place: placeOf(dataDir.path),
       ...writerOf(options.options),
     }
-    await dataDir.writeNode({ ...node, claim, next: opening, openLock: dataDir.lockName })
+    const writeNode = (file: NodeFile): Promise<void> =>
+      dataDir.room.make(() => dataDir.writeNode(file))
+    await writeNode({ ...node, claim, next: opening, openLock: dataDir.lockName })
     const replacement = encodeClaim(opening)
     // Beside the replacement, which takes longer. A node without a claim has just probed.
     const refusal = bytes && recheck(options, node.nodeId, clusterFile)
     const outcome = await io.run({ type: 'replace', key, from: bytes, bytes: replacement })
     if (outcome === 'changed') {
       // The change may come from an opening of this dataDir that crashed: node.json must know it.
-      await dataDir.writeNode(node)
+      await writeNode(node)
       throw conflict(`another copy of dataDir ${dataDir.path} was opened at the same moment`)
     }
     const error = await refusal
     if (error !== null && bytes !== null) {
       // dataDir must still fit the bucket that this one may be a copy of.
       await io.run({ type: 'replace', key, from: replacement, bytes })
-      await dataDir.writeNode(node)
+      await writeNode(node)
       throw error
     }
     if (options.isGrowing || String(found.founders) !== String(cluster.founders)) {
@@ -151,7 +165,8 @@ export class NodeClaim {
       const text = `the cluster can grow now: start the others with clusterId ${clusterId}`
       options.options.logger.info({ clusterId }, text)
     }
-    return new NodeClaim(options, key, node.nodeId, opening, guard)
+    await dataDir.room.fillReserve(options.options.logBytesMax)
+    return new NodeClaim(options, key, node, opening, guard)
   }
 
   /**
@@ -164,7 +179,7 @@ export class NodeClaim {
   readonly check: () => Promise<void> = sharedRuns(() => this.#check())
 
   async #check(): Promise<void> {
-    const { io, options, dataDir, onLost } = this.#options
+    const { io, options, dataDir, cluster, onLost } = this.#options
     let bytes = await readJsonBytes(bucketOf(io), this.#key)
     if (bytes === null && (await this.guard.cancel()))
       bytes = await readJsonBytes(bucketOf(io), this.#key)
@@ -179,15 +194,23 @@ export class NodeClaim {
     const error = new MetastoreError(
       'UNAVAILABLE',
       `dataDir ${dataDir.path} was opened ${openedText(this.#opening)}, and another copy of it ` +
-        `${openedText(claim)}: only the copy that was opened last may go on`,
+        `${openedText(claim)}: only the copy that was opened last may go on. ${wayBack(cluster)}`,
     )
     onLost(error)
     throw error
   }
 
-  /** The store is open: from now on, dataDir only fits a bucket that has the new claim. */
+  /**
+   * The store is open: from now on, dataDir only fits a bucket that has the new claim. A full disk
+   * may prevent that. node.json then stays as after a crash during the opening, which is safe.
+   */
   async settle(): Promise<void> {
-    await this.#write(this.#options.dataDir.lockName)
+    try {
+      await this.#write(this.#options.dataDir.lockName)
+    } catch (err) {
+      if (!lacksRoom(err)) throw err
+      this.#options.options.logger.warn({ err }, 'the disk has no room to update node.json')
+    }
   }
 
   /**
@@ -204,7 +227,8 @@ export class NodeClaim {
 
   async #write(openLock: string | null): Promise<void> {
     const node = { nodeId: this.#nodeId, claim: this.#opening, next: null, openLock }
-    await this.#options.dataDir.writeNode(node)
+    const { dataDir } = this.#options
+    await dataDir.room.borrow(() => dataDir.writeNode(node))
   }
 }
 
@@ -294,26 +318,13 @@ function sameCluster(
   )
 }
 
-function copiedWhileOpen({ dataDir, cluster }: NodeClaimOptions, node: NodeFile): MetastoreError {
-  const opened = node.next === null ? 'before' : openedText(node.next)
-  const condition =
-    cluster.founders === undefined
-      ? 'if the original is gone for good, without what it acknowledged after it was copied'
-      : 'if the original had ended before it was copied'
-  return conflict(
-    `dataDir ${dataDir.path} is a copy of a dataDir that was open, and the original may still ` +
-      `run: it was opened ${opened}. Open the original. takeOver: true opens the copy, ` +
-      condition,
-  )
-}
-
 function notNewest(
   { dataDir, cluster }: NodeClaimOptions,
   store: string,
   node: NodeFile,
   claim: Opening,
 ): MetastoreError {
-  const last = node.next ?? node.claim
+  const last = lastOpening(node)
   if (last !== null && claim.openedAt < last.openedAt) {
     return conflict(
       `${store} is older than dataDir ${dataDir.path}: is it an older copy of the bucket? By it, ` +
@@ -329,6 +340,6 @@ function notNewest(
     `dataDir ${dataDir.path} is an older copy, or another copy of it was opened since. This one ` +
       `was opened last ${last === null ? 'never' : openedText(last)}; by ${store}, node ` +
       `${node.nodeId} of cluster ${cluster.clusterId} was opened last ${openedText(claim)}. ` +
-      `Open the newest copy. ${advice}`,
+      `Open the newest copy. ${advice}. ${wayBack(cluster)}`,
   )
 }

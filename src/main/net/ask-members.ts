@@ -1,10 +1,11 @@
-/** Before a new node creates a cluster, it asks the other members whether they have one already. */
+/** Questions that a node asks before it opens: do the others have a cluster, and does it run twice? */
 import { FINGERPRINT_BYTES } from '../../codec/bucket/cluster-file.ts'
 import { SYSTEM_CLOCK } from './clock.ts'
 import { dialMember } from './dial.ts'
+import { hasSameId } from './handshake.ts'
 import type { Refusal } from './incidents.ts'
 import { networkLimitMs } from './network-limit.ts'
-import { type PeerAddress, TRANSPORT_LIMITS } from './options.ts'
+import { type Member, type PeerAddress, TRANSPORT_LIMITS } from './options.ts'
 import { type Security, Sockets } from './sockets.ts'
 
 /** How long a member may take to answer. If no process listens there, the attempt fails at once. */
@@ -45,4 +46,13 @@ export async function askMembers(
   )
   await context.sockets.allClosed()
   return answers.find(answer => answer !== undefined)
+}
+
+/** Whether a node of this cluster with the member's id listens at the member's address. */
+export async function isNodeRunning(
+  options: Parameters<typeof askMembers>[0],
+  { nodeId, host, port }: Member,
+): Promise<boolean> {
+  const answer = await askMembers(options, nodeId, new Map([[nodeId, { host, port }]]))
+  return answer === hasSameId(nodeId)
 }

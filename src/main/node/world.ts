@@ -27,7 +27,8 @@ import { memoryWarning } from './memory-warning.ts'
 /** The world of a node or a read replica. */
 export interface World {
   readonly cluster: ClusterFile
-  readonly dataDir: Pick<DataDir, 'path' | 'logDirectory' | 'cacheDirectory' | 'close'>
+  readonly dataDir: Pick<DataDir, 'path' | 'logDirectory' | 'cacheDirectory' | 'close'> &
+    Partial<Pick<DataDir, 'room'>>
   /** The only way to the bucket. */
   readonly io: WatchedIo
   /** See ShardThreadsOptions. */
@@ -46,7 +47,10 @@ export interface NodeWorld extends World, OpenedCluster {
   /** Claims the node for this opening. */
   claim(
     onLost: (error: MetastoreError) => void,
-  ): Promise<Pick<NodeClaim, 'check' | 'settle' | 'release'> & Partial<Pick<NodeClaim, 'guard'>>>
+  ): Promise<
+    Pick<NodeClaim, 'check' | 'settle' | 'release'> &
+      Partial<Pick<NodeClaim, 'guard' | 'previousOpenedAt'>>
+  >
   /** Default: files in dataDir. */
   readonly log?: Pick<DiskLogOptions, 'files' | 'segmentBytesMax'>
   readonly network: Pick<ClusterNodeOptions, 'book' | 'racks' | 'listen'>

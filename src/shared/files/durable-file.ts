@@ -1,8 +1,9 @@
 /** Writes small files and directories so that they survive a power cut. */
-import { mkdir, open, stat } from 'node:fs/promises'
+import { mkdir, open, readdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { renameOver, syncDirectory } from '../system/disk.ts'
 import { isThrowaway } from '../system/throwaway.ts'
+import { namingFile } from './naming-file.ts'
 import { whenMissing } from './when-missing.ts'
 
 /** Replaces a file: after a power cut it has its old or its new contents. One call at a time. */
@@ -16,6 +17,8 @@ export async function writeDurably(
   try {
     await file.writeFile(contents)
     if (!isThrowaway(directory)) await file.sync()
+  } catch (error) {
+    namingFile(`${path}.new`)(error as Error)
   } finally {
     await file.close()
   }
@@ -28,7 +31,7 @@ export async function writeDurably(
  * ENOENT when the file system is read-only or full.
  */
 export async function makeDirectories(path: string, mode?: number): Promise<void> {
-  if (await isDirectory(path)) return
+  if (await isDirectory(path)) return await syncNameIfEmpty(path)
   const parent = dirname(path)
   if (parent !== path) await makeDirectories(parent, mode)
   try {
@@ -38,6 +41,16 @@ export async function makeDirectories(path: string, mode?: number): Promise<void
     if (!(await isDirectory(path))) throw error
   }
   await syncDirectory(parent)
+}
+
+/** An earlier call may have been interrupted before its sync. Its directory is still empty then. */
+async function syncNameIfEmpty(path: string): Promise<void> {
+  try {
+    if (!isThrowaway(path) && (await readdir(path)).length === 0) await syncDirectory(dirname(path))
+  } catch (error) {
+    // Somebody else may have made the directory, in a parent that this process cannot sync.
+    if ((error as NodeJS.ErrnoException).code === 'EIO') throw error
+  }
 }
 
 async function isDirectory(path: string): Promise<boolean> {

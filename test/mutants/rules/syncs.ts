@@ -89,9 +89,9 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a restored log is durable before its dataDir counts',
     file: 'src/main/bootstrap/new-log.ts',
-    find: 'await log.close()',
-    replacement: '',
-    test: ['test/store/recovery/syncs.test.ts', 'a created or restored dataDir'],
+    find: "durability: 'fsync'",
+    replacement: "durability: 'os'",
+    test: ['test/store/recovery/syncs.test.ts', 'a restored log does not rely on'],
   },
   {
     rule: 'a migration syncs the name of the old log',

@@ -13,6 +13,7 @@ import { type TestContext, test } from 'node:test'
 import { Command } from 'commander'
 import { Metastore } from '../../../src/index.ts'
 import { DataDir, writeClusterFile } from '../../../src/main/bootstrap/data-dir.ts'
+import { writeNewLog } from '../../../src/main/bootstrap/new-log.ts'
 import { addInitCommand } from '../../../src/main/cli/init.ts'
 import { writeLines } from '../../../src/main/cli/offline-commands.ts'
 import { MemberBook } from '../../../src/main/cluster/member-book.ts'
@@ -22,6 +23,7 @@ import { openLogFiles, settled } from '../../../src/main/log/log-files.ts'
 import { PoolBypass } from '../../../src/main/log/pool-bypass.ts'
 import { createZeros } from '../../../src/main/log/small-zeros.ts'
 import type { SpareThread } from '../../../src/main/log/spare-thread.ts'
+import { checkOptions } from '../../../src/main/options/options.ts'
 import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
 import { makeDirectories, writeDurably } from '../../../src/shared/files/durable-file.ts'
 import { BLOCKING_CALLS } from '../../../src/shared/files/file-calls.ts'
@@ -30,8 +32,8 @@ import { FileTrace } from '../../support/file-trace.ts'
 
 const BYTES = Uint8Array.of(1, 2, 3)
 const TOPIC_ID = randomUUID()
-/** The lock and the cache may be lost. Other threads write the bucket. */
-const VOLATILE = /^\w+\/(LOCK|cache)|^bucket/
+/** The lock, the cache and the reserve may be lost. Other threads write the bucket. */
+const VOLATILE = /^\w+\/(LOCK|cache|reserve)|^bucket/
 const LOG_FILES = '../../../src/main/log/log-files.js'
 const nothing = (): void => {}
 const SILENT = { debug: nothing, info: nothing, warn: nothing, error: nothing }
@@ -67,11 +69,23 @@ test('each new directory is synced in its parent', async t => {
   assert.deepEqual(trace.take(), ['create a', 'sync .', 'create a/b', 'sync a'])
 })
 
+test('a directory that an interrupted call has made is synced in its parent', async t => {
+  for (const wanted of ['a', 'a/b']) {
+    await t.test(wanted, async t => {
+      const trace = await FileTrace.start(t)
+      fs.mkdirSync(join(trace.directory, 'a'))
+      await makeDirectories(join(trace.directory, wanted))
+      assert.deepEqual(trace.unsynced, [])
+    })
+  }
+})
+
 test('the files of a dataDir are replaced durably', async t => {
   const trace = await FileTrace.start(t, { ignored: /^LOCK/ })
   const { directory } = trace
   const dataDir = await DataDir.open(directory)
   t.after(() => dataDir.close())
+  assert.deepEqual(trace.take(), ['sync .'], 'the names that a dead process has left')
   const [clusterId, readerId] = [randomUUID(), randomUUID()]
   const cluster = { clusterId, hashing: 'murmur2' as const, shards: [randomUUID()], createdAt: 1 }
   await dataDir.beginCreation(cluster)
@@ -100,6 +114,22 @@ test('a created or restored dataDir is durable before cluster.json says so', asy
   const options = { ...optionsIn(trace.directory, 'copy'), durability: 'os' } as const
   await using _ = await Metastore.restore({ ...options, from: { clusterId: store.clusterId } })
   assert.deepEqual(finishing('copy'), [])
+})
+
+test("a restored log does not rely on the sync of close(), also with durability 'os'", async t => {
+  const trace = await FileTrace.start(t, { ignored: /^LOCK/ })
+  const dataDir = await DataDir.open(trace.directory)
+  t.after(() => dataDir.close())
+  const batches = [[new Uint8Array(100)]]
+  const unsynced: string[][] = []
+  const next = async (): Promise<Uint8Array[] | undefined> => {
+    unsynced.push(trace.unsynced)
+    return batches.shift()
+  }
+  const group = { shard: randomUUID(), epoch: 1, manifest: null, tail: { reached: 0, next } }
+  const options = checkOptions({ ...optionsIn(trace.directory), durability: 'os' })
+  await writeNewLog([group], dataDir, options)
+  assert.deepEqual(unsynced, [[], []])
 })
 
 test('the name cluster.json is durable when a creation ends', async t => {
