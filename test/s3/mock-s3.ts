@@ -164,8 +164,7 @@ export class MockS3 {
       case 'list':
         return this.#list(query)
       case 'delete':
-        this.objects.delete(key)
-        return { status: 204 }
+        return this.#unmet(call) ?? this.#delete(key)
       case 'deleteMany':
         for (const [, one] of String(body).matchAll(/<Key>(.*?)<\/Key>/g)) this.objects.delete(one)
         return xml('DeleteResult', '')
@@ -189,7 +188,13 @@ export class MockS3 {
       : stored
   }
 
-  #store({ key, headers: conditions }: MockCall, begun: MockCall, bytes: Buffer): MockAnswer {
+  #delete(key: string): MockAnswer {
+    this.objects.delete(key)
+    return { status: 204 }
+  }
+
+  /** The response to a call whose condition is not met. */
+  #unmet({ key, headers: conditions }: MockCall): MockAnswer | undefined {
     const { matches = (given, bare) => given === `"${bare}"` } = this.quirks
     const present = this.objects.get(key)?.headers.etag.slice(1, -1)
     const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = conditions
@@ -200,13 +205,19 @@ export class MockS3 {
     ) {
       return failure(412, 'PreconditionFailed')
     }
+    return undefined
+  }
+
+  #store(call: MockCall, begun: MockCall, bytes: Buffer): MockAnswer {
+    const unmet = this.#unmet(call)
+    if (unmet !== undefined) return unmet
     const headers: MockObject['headers'] = {
       etag: `"${createHash('md5').update(bytes).digest('hex')}"`,
     }
     for (const [name, value] of Object.entries(begun.headers)) {
       if (name.startsWith('x-amz-meta-')) headers[name] = String(value)
     }
-    this.objects.set(key, { bytes, headers, at: new Date() })
+    this.objects.set(call.key, { bytes, headers, at: new Date() })
     return { status: 200 }
   }
 

@@ -100,7 +100,9 @@ test('a cancellation loses against a collector that has made the retirement fina
 
 test('a cancellation that overtakes retire() leaves the cluster whole', async t => {
   const { bucket, source, retire, cancel } = await drill(t)
-  bucket.intercept({ method: 'delete', key: /checkpoint/, times: 1 }, () => cancel())
+  bucket.intercept({ method: 'delete', key: /checkpoint/, times: 1 }, () =>
+    assert.rejects(cancel(), { code: 'UNAVAILABLE', message: /may still arrive/ }),
+  )
   await retire()
   await expectWhole(bucket, source, 1)
 })

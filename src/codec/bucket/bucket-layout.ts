@@ -151,9 +151,14 @@ export function checkpointPrefix(clusterId: string): string {
   return `${CLUSTER_PREFIX}${clusterId}/checkpoint/`
 }
 
-/** The prefix of the scratch objects that reserve a checkpoint's name (expired-checkpoints.ts). */
+/** The prefix of the scratch objects that reserve a checkpoint's name (guarded-deletes.ts). */
 export function checkpointFencePrefix(clusterId: string, name: string): string {
-  return `${PROBE_PREFIX}deleting-${clusterId}-${name}~`
+  return `${fencePrefix(clusterId)}${name}~`
+}
+
+/** The prefix of all fences of a cluster. */
+export function fencePrefix(clusterId: string): string {
+  return `${PROBE_PREFIX}deleting-${clusterId}-`
 }
 
 /** The name in a key of checkpointKey(); undefined for other keys. */

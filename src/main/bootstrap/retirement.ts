@@ -20,6 +20,10 @@
  *     when it was retired (retirement-guard.ts).
  *  6. No collector deletes the note or the copies of an active cluster, because the next retire()
  *     writes the same keys. It marks the note as spent after a day, and those copies never return.
+ *  7. A delete of retire() may arrive late, and a cancellation puts the same bytes back. If the
+ *     bucket cannot tell them apart, retire() leaves a fence, and an operator's cancellation waits
+ *     for that. A node cannot wait: it puts back again what goes missing (retirement-guard.ts, and
+ *     workers/io/garbage/retired-members.ts for checkpoints).
  */
 import {
   CLUSTER_PREFIX,
@@ -33,8 +37,10 @@ import { CLUSTER_OBJECT, decodeObject, RETIRED_OBJECT } from '../../codec/bucket
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { encodeRetired, type RetiredFile } from '../../codec/bucket/retired-file.ts'
 import { readJsonBytes, readObject } from '../../shared/bucket/bucket-reads.ts'
+import { WHOLE_CLUSTER } from '../../shared/bucket/guarded-deletes.ts'
 import { clock } from '../../shared/clock.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import { expectNoFence } from './retirement-fences.ts'
 
 type Named = Pick<ClusterFile, 'clusterId' | 'shards'>
 
@@ -55,14 +61,14 @@ export async function retire(
   // A concurrent call was quicker, and its copies would look stale to this one.
   if (!keys.includes(clusterKey(clusterId))) return
   const { checkpoints, claims } = membersAmong(keys, clusterId)
-  const steps = [[clusterKey(clusterId)], checkpoints, claims]
+  const files = [clusterKey(clusterId), ...checkpoints, ...claims]
   if (shards !== undefined) {
-    await removeStaleCopies(io, { clusterId, shards }, steps.flat())
+    await removeStaleCopies(io, { clusterId, shards }, files)
     const note = { shards, clusterIds: [clusterId], family, retiredAt: clock.wallMs() }
     await io.run({ type: 'overwrite', key: retiredKey(shards[0]), bytes: encodeRetired(note) })
-    await keepCopies(io, { clusterId, shards }, steps.flat())
+    await keepCopies(io, { clusterId, shards }, files)
   }
-  for (const step of steps) if (step.length > 0) await io.run({ type: 'remove', keys: step })
+  await remove(io, clusterId, files)
   if (shards === undefined) return
   // The deletes may have undone a part of a concurrent cancellation.
   const note = await readRetirement(io, { clusterId, shards })
@@ -105,6 +111,7 @@ export async function obstacleTo(
  * Marks the note, and puts back what retire() has deleted.
  * @param by is recorded, unless this only completes an earlier cancellation
  * @returns the marked note, or the reason why nothing was changed
+ * @throws UNAVAILABLE by invariant 7, after it has marked the note
  */
 export async function cancelRetirement(
   io: IoRunner,
@@ -114,6 +121,7 @@ export async function cancelRetirement(
   const note = await markCancelled(io, cluster, by === 'operator')
   if (typeof note === 'string') return note
   const { clusterId } = cluster
+  if (by === 'operator') await expectNoFence(io, clusterId)
   const { checkpoints, claims } = membersAmong(await withdrawnKeys(io, cluster), clusterId)
   for (const key of [...checkpoints, ...claims, clusterKey(clusterId)]) {
     const bytes = await readWithdrawn(io, cluster, key)
@@ -151,8 +159,18 @@ async function removeStaleCopies(
   keys: readonly string[],
 ): Promise<void> {
   const stale = (await withdrawnKeys(io, cluster)).filter(key => !keys.includes(key))
-  if (stale.length > 0)
-    await io.run({ type: 'remove', keys: stale.map(key => copyKey(cluster, key)) })
+  await remove(
+    io,
+    cluster.clusterId,
+    stale.map(key => copyKey(cluster, key)),
+  )
+}
+
+/** Deletes files of the cluster, in the order given. */
+async function remove(io: IoRunner, clusterId: string, keys: readonly string[]): Promise<void> {
+  if (keys.length === 0) return
+  const objects = keys.map(key => ({ key }))
+  await io.run({ type: 'removeGuarded', clusterId, name: WHOLE_CLUSTER, objects, mayReturn: true })
 }
 
 async function keepCopies(io: IoRunner, cluster: Named, keys: readonly string[]): Promise<void> {

@@ -20,6 +20,7 @@ import type {
   RetiredCollection,
   SweptObjects,
 } from './garbage-tasks.ts'
+import type { GuardedDelete } from './guarded-deletes.ts'
 import type { Repeatable } from './repeating-store.ts'
 import type { BucketRequest } from './stores/measured-object-store.ts'
 import type { RemoteLocation } from './stores/store-location.ts'
@@ -47,6 +48,10 @@ interface ObjectTasks {
   read(task: { key: string; bytesMax?: number }): Uint8Array | null
   /** Deletes objects; a missing one is no error. */
   remove(task: { keys: string[] }): null
+  /** As GuardedDeletes.remove(), for keys that may be written again. */
+  removeGuarded(task: GuardedDelete): number
+  /** The objects among `keys` that exist, with their versions. */
+  versions(task: { keys: string[] }): { key: string; version: string }[]
   /** The keys below a prefix, ascending; with `after` only those greater. */
   keys(task: { prefix: string; after?: string | undefined }): string[]
   /** In bytes, in the order of the keys; null for an object that is not there. */

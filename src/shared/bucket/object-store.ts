@@ -34,6 +34,13 @@ export interface ObjectStore {
   /** Deletes objects; a missing one is no error. */
   delete(keys: readonly string[], options?: CallOptions): Promise<void>
   /**
+   * Deletes an object only if it has this version from head(), in one atomic step. The answer is
+   * 'changed' if it has another version; for a missing object either answer is right. Waymark uses
+   * it for keys that may be written again, after a probe. Without it, a checkpoint's name or a
+   * cluster's id stays reserved for 5 minutes after a delete that has failed.
+   */
+  deleteIfMatch?(key: string, version: string, options?: CallOptions): Promise<DeleteAnswer>
+  /**
    * Aborts unfinished uploads below `prefix` that began before a time; with `dryRun` it only counts
    * them. For stores that keep the parts of an upload after its process died, as S3 does.
    */
@@ -50,6 +57,8 @@ export interface CallOptions {
 }
 
 export type PutAnswer = 'created' | 'exists' | 'changed'
+
+export type DeleteAnswer = 'deleted' | 'changed'
 
 export interface PutOptions extends CallOptions {
   ifNoneMatch?: boolean

@@ -9,6 +9,7 @@ import { readWithin } from './bucket-reads.ts'
 import { getCallerObject, putCallerObject, putLentObject } from './caller-objects.ts'
 import { putOnce, replaceObject } from './conditional-put.ts'
 import { deleteAll } from './delete-keys.ts'
+import { GuardedDeletes } from './guarded-deletes.ts'
 import type { IoResults, ObjectTask } from './io-tasks.ts'
 import { moveCommitted } from './move-committed.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -24,7 +25,7 @@ const SIZES_AT_ONCE = 32
 const TYPES: ReadonlySet<string> = new Set<ObjectTask['type']>([
   ...(['create', 'overwrite', 'replace', 'moveCommitted'] as const),
   ...(['reach', 'probe', 'recheck', 'read', 'remove', 'keys', 'sizes'] as const),
-  ...(['putCallerObject', 'getCallerObject'] as const),
+  ...(['removeGuarded', 'versions', 'putCallerObject', 'getCallerObject'] as const),
 ])
 
 export function isObjectTask(task: { type: string }): task is ObjectTask {
@@ -63,6 +64,15 @@ export async function runObjectTask(
     case 'remove':
       await deleteAll(bucket, task.keys, options)
       return null
+    case 'removeGuarded':
+      return new GuardedDeletes(bucket, options).remove(task)
+    case 'versions': {
+      const found = await mapConcurrent(task.keys, SIZES_AT_ONCE, async key => {
+        const info = await withRetry(options, signal => bucket.head(key, { signal }))
+        return info === null ? [] : [{ key, version: info.version }]
+      })
+      return found.flat()
+    }
     case 'keys':
       return keysBelow(bucket, task.prefix, task.after, options)
     case 'sizes':

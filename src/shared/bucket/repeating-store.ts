@@ -55,11 +55,14 @@ export class RepeatingStore implements ObjectStore {
   readonly #paces: RequestPaces
   readonly #repeatsPuts: boolean
   hasRepeatedPut = false
+  /** Present if the store has it. */
+  declare readonly deleteIfMatch?: NonNullable<ObjectStore['deleteIfMatch']>
 
   constructor(store: ObjectStore, paces: RequestPaces, repeatable: Repeatable) {
     this.#store = store
     this.#paces = paces
     this.#repeatsPuts = repeatable === 'reads and puts'
+    if (store.deleteIfMatch !== undefined) this.deleteIfMatch = store.deleteIfMatch.bind(store)
   }
 
   put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {

@@ -1,27 +1,39 @@
 /** The bucket for I/O tasks: retries each call within a deadline, and lists all pages. */
 import { type BucketReader, readWithin } from '../../shared/bucket/bucket-reads.ts'
 import { deleteAll, deleteKeys, type Undeleted } from '../../shared/bucket/delete-keys.ts'
-import type { CallOptions, ObjectPage, ObjectStore } from '../../shared/bucket/object-store.ts'
-import { overwriteObject } from '../../shared/bucket/overwrite.ts'
+import { GuardedDeletes } from '../../shared/bucket/guarded-deletes.ts'
+import type {
+  CallOptions,
+  ObjectInfo,
+  ObjectPage,
+  ObjectStore,
+} from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 
 export type BucketObject = ObjectPage['objects'][number]
 
 export class BucketAccess implements BucketReader {
+  /** For keys that may be written again. */
+  readonly guarded: GuardedDeletes
   readonly #bucket: ObjectStore
   readonly #deadlineMs: number
 
   constructor(bucket: ObjectStore, deadlineMs: number) {
     this.#bucket = bucket
     this.#deadlineMs = deadlineMs
+    this.guarded = new GuardedDeletes(bucket, { deadlineMs })
   }
 
   read(key: string, bytesMax: number): Promise<Uint8Array | null> {
     return readWithin(this.#bucket, key, bytesMax, { deadlineMs: this.#deadlineMs })
   }
 
+  head(key: string): Promise<ObjectInfo | null> {
+    return this.#retry(call => this.#bucket.head(key, call))
+  }
+
   async has(key: string): Promise<boolean> {
-    return (await this.#retry(call => this.#bucket.head(key, call))) !== null
+    return (await this.head(key)) !== null
   }
 
   /** Puts a small object, whether or not there is one. */
@@ -29,14 +41,14 @@ export class BucketAccess implements BucketReader {
     await this.#retry(call => this.#bucket.put(key, bytes, call))
   }
 
-  /** As put(), but it also works where a policy rejects puts without a condition. */
-  async overwrite(key: string, bytes: Uint8Array): Promise<void> {
-    await overwriteObject(this.#bucket, key, bytes, { deadlineMs: this.#deadlineMs })
+  /** Puts a small object unless there is one. */
+  async create(key: string, bytes: Uint8Array): Promise<void> {
+    await this.#retry(call => this.#bucket.put(key, bytes, { ...call, ifNoneMatch: true }))
   }
 
   /** For replace(); undefined when there is no such object. */
   async versionOf(key: string): Promise<string | undefined> {
-    return (await this.#retry(call => this.#bucket.head(key, call)))?.version
+    return (await this.head(key))?.version
   }
 
   /** Puts a small object if it still has this version. Only a read shows whether it had. */
@@ -68,16 +80,6 @@ export class BucketAccess implements BucketReader {
   /** @throws why an object stays, after it has deleted all that it can */
   delete(keys: readonly string[]): Promise<void> {
     return deleteAll(this.#bucket, keys, { deadlineMs: this.#deadlineMs })
-  }
-
-  /** Deletes one object. @returns the number of attempts; all but the last may still arrive */
-  async deleteCounting(key: string): Promise<number> {
-    let attempts = 0
-    await this.#retry(call => {
-      attempts++
-      return this.#bucket.delete([key], call)
-    })
-    return attempts
   }
 
   /** @returns the objects that stay; null when all are gone */

@@ -1,20 +1,19 @@
 /**
- * Puts with `ifMatch` in a directory: they replace an object only if it still has a given version.
- * File systems have no such operation. So these puts take turns, over all threads and processes, by
- * a lock on one file; the system releases the lock when its holder dies.
+ * Conditional puts and deletes in a directory: they change an object only if it still has a given
+ * version. File systems have no such operation. So these calls take turns, over all threads and
+ * processes, by a lock on one file; the system releases the lock when its holder dies.
  *
- * Other puts do not take the lock, so a key that is replaced with `ifMatch` must only be replaced
- * that way.
+ * Other calls do not take the lock, so a key that is replaced or deleted with a condition must only
+ * be changed that way.
  */
 
 import type { Stats } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { sleep } from '../../clock.ts'
-import { renameOver } from '../../system/disk.ts'
 import { tryLockFile } from '../../system/file-lock.ts'
 import { unlessMissing } from './file-errors.ts'
 
-/** The lock is held only for a stat and a rename. */
+/** The lock is held only for a stat, and a rename or unlink. */
 const LOOK_MS = 2
 
 /** Every put makes a new file, so no two versions have the same inode and time. */
@@ -23,16 +22,16 @@ export function versionOf({ ino, mtimeMs, size }: Stats): string {
 }
 
 /**
- * Renames the file to `path` if the object there has the version.
+ * Calls `change` if the object at `path` has the version.
  * @returns false if it has another version or is missing
  * @throws the signal's reason, while it waits for its turn
  */
-export async function replaceMatching(
+export async function ifMatching(
   lock: string,
-  temporary: string,
   path: string,
   version: string,
   signal: AbortSignal | undefined,
+  change: () => Promise<unknown>,
 ): Promise<boolean> {
   let turn = await tryLockFile(lock)
   while (turn === undefined) {
@@ -44,7 +43,7 @@ export async function replaceMatching(
   }
   try {
     if (!(await hasVersion(path, version))) return false
-    await renameOver(temporary, path)
+    await change()
     return true
   } finally {
     turn.release()

@@ -26,10 +26,16 @@ export interface BucketRequest {
 export class MeasuredObjectStore implements ObjectStore {
   readonly #store: ObjectStore
   readonly #onRequest: (request: BucketRequest) => void
+  /** Present if the store has it. It counts as a delete. */
+  declare readonly deleteIfMatch?: NonNullable<ObjectStore['deleteIfMatch']>
 
   constructor(store: ObjectStore, onRequest: (request: BucketRequest) => void) {
     this.#store = store
     this.#onRequest = onRequest
+    const deleteIfMatch = store.deleteIfMatch?.bind(store)
+    if (deleteIfMatch === undefined) return
+    this.deleteIfMatch = (key, version, options) =>
+      this.#measure('delete', options, () => deleteIfMatch(key, version, options))
   }
 
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {

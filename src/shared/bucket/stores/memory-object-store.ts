@@ -7,6 +7,7 @@ import { clock } from '../../clock.ts'
 import { checkKey, checkMetadata, checkPrefix, pageLimit, rangeWithin } from '../object-rules.ts'
 import type {
   CallOptions,
+  DeleteAnswer,
   GetOptions,
   ListOptions,
   ObjectInfo,
@@ -125,6 +126,18 @@ export class MemoryObjectStore implements ObjectStore {
     for (const key of keys) {
       if (this.#objects.delete(key)) this.#sortedKeys = null
     }
+  }
+
+  async deleteIfMatch(
+    key: string,
+    version: string,
+    options: CallOptions = {},
+  ): Promise<DeleteAnswer> {
+    checkKey(key)
+    options.signal?.throwIfAborted()
+    if (this.#objects.get(key)?.version !== version) return 'changed'
+    await this.delete([key], options)
+    return 'deleted'
   }
 
   clear(): void {

@@ -8,6 +8,7 @@ import type {
   AbortedUploads,
   AbortUploadsOptions,
   CallOptions,
+  DeleteAnswer,
   GetOptions,
   ListOptions,
   ObjectInfo,
@@ -63,6 +64,11 @@ export class PortObjectStore implements ObjectStore {
 
   delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
     return this.#call('delete', [keys], options)
+  }
+
+  /** Deletes nothing if the store lacks this method, which a probe then finds. */
+  deleteIfMatch(key: string, version: string, options: CallOptions = {}): Promise<DeleteAnswer> {
+    return this.#call('deleteIfMatch', [key, version], options)
   }
 
   abortUploads(prefix: string, options: AbortUploadsOptions): Promise<AbortedUploads> {

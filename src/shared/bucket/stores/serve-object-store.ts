@@ -63,5 +63,6 @@ async function perform(
   const value = await call?.call(store, ...args, { ...options, ...own })
   if (method === 'abortUploads') return value ?? { uploads: 0 }
   // A caller's store may pass on what its SDK returns for a delete, which cannot be cloned.
+  if (method === 'deleteIfMatch') return value === 'deleted' ? value : 'changed'
   return method === 'delete' ? undefined : value
 }

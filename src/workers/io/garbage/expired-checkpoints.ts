@@ -1,14 +1,8 @@
 /**
- * Deletes expired checkpoints. A user may create another one of the same name at any time, and
- * buckets have no conditional delete, so a fence keeps the name reserved meanwhile.
- *
- * Invariants
- *  1. The collector puts its fence, and then checks that the checkpoint is still the expired one.
- *     A creator finds the name free, and then lists the fences (main/storage/checkpoints.ts). So
- *     at least one of them sees the other.
- *  2. A delete that has failed may still arrive, so its fence stays, as an abandoned probe does.
+ * Deletes expired checkpoints. A user may create another one of the same name at any time, so the
+ * collector deletes only the version that it has seen expired (guarded-deletes.ts).
  */
-import { checkpointFencePrefix, checkpointKey } from '../../../codec/bucket/bucket-layout.ts'
+import { checkpointKey } from '../../../codec/bucket/bucket-layout.ts'
 import { CHECKPOINT_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
 import type { CheckpointFile } from '../../../codec/bucket/checkpoint-file.ts'
 import { readObject } from '../../../shared/bucket/bucket-reads.ts'
@@ -22,7 +16,7 @@ import type { Remover } from './remover.ts'
 export async function removeCheckpoints(
   bucket: BucketAccess,
   expired: readonly Found<CheckpointFile>[],
-  { epoch, isDryRun }: GarbageCollection,
+  { isDryRun }: GarbageCollection,
   remover: Remover,
 ): Promise<number> {
   let count = 0
@@ -31,7 +25,7 @@ export async function removeCheckpoints(
     // The copies that a retirement has made belong to it.
     if (object.key !== checkpointKey(content.clusterId, content.name)) continue
     try {
-      if (!isDryRun && !(await removeFenced(bucket, found, epoch))) continue
+      if (!isDryRun && !(await removeExpired(bucket, found))) continue
       remover.sizeBytes += object.sizeBytes
       count++
     } catch (error) {
@@ -44,17 +38,14 @@ export async function removeCheckpoints(
 }
 
 /** @returns false if a user has deleted or replaced the checkpoint */
-async function removeFenced(
+async function removeExpired(
   bucket: BucketAccess,
   { object: { key }, content }: Found<CheckpointFile>,
-  epoch: number,
 ): Promise<boolean> {
-  const { clusterId, name, createdAt } = content
-  const fence = `${checkpointFencePrefix(clusterId, name)}${epoch}-${createdAt}`
-  await bucket.overwrite(fence, Uint8Array.of(0))
+  const version = await bucket.versionOf(key)
   const current = await readObject(bucket, CHECKPOINT_OBJECT, key)
   const isExpired = current?.expiresAt === content.expiresAt
-  const attempts = isExpired ? await bucket.deleteCounting(key) : 0
-  if (attempts <= 1) await bucket.tryDelete([fence])
-  return isExpired
+  if (version === undefined || !isExpired) return false
+  const { clusterId, name } = content
+  return (await bucket.guarded.remove({ clusterId, name, objects: [{ key, version }] })) > 0
 }

@@ -528,3 +528,28 @@ describe('Azure', { timeout: 60_000 }, () => {
     })
   })
 })
+
+for (const [name, unmet] of [
+  ['gcs', 'conditionNotMet'],
+  ['azure', 'ConditionNotMet'],
+] as const) {
+  test(`${name}: a conditional delete names the version, and tells when it differs`, async () => {
+    const { store: open, failure } = CLOUDS[name]
+    const store = open()
+    const sent: unknown[] = []
+    let respond = answering(name === 'gcs' ? 204 : 202)
+    serve = (request, response) => {
+      const { searchParams } = new URL(request.url ?? '', endpoint)
+      sent.push(searchParams.get('ifGenerationMatch') ?? request.headers['if-match'])
+      respond(request, response)
+    }
+    assert.equal(await store.deleteIfMatch?.('k', '17'), 'deleted')
+    await store.delete(['k'])
+    respond = failure(412, unmet)
+    assert.equal(await store.deleteIfMatch?.('k', '18'), 'changed')
+    assert.equal(await store.deleteIfMatch?.('k', '*'), 'changed')
+    assert.deepEqual(sent, ['17', undefined, '18'])
+    respond = failure(400, 'UnsupportedHeader')
+    await assert.rejects(async () => store.deleteIfMatch?.('k', '19'), /400 UnsupportedHeader/)
+  })
+}

@@ -17,6 +17,7 @@ import {
   withClient,
   withoutServer,
 } from '../../../s3/s3-server.ts'
+import { renewBeforeLateDelete } from '../../../support/late-delete.ts'
 import { bytes, keysOf, objectStoreContract } from './contract.ts'
 
 describe('the S3 store', { skip: withoutServer }, () => {
@@ -25,6 +26,11 @@ describe('the S3 store', { skip: withoutServer }, () => {
   objectStoreContract('S3', async () => {
     const store = new S3ObjectStore(freshLocation())
     return { store, close: () => store.close() }
+  })
+
+  test('a late delete spares the next checkpoint of its name', async () => {
+    const store = new S3ObjectStore(freshLocation())
+    assert.equal(await renewBeforeLateDelete(store).finally(() => store.close()), 'kept')
   })
 
   test('two prefixes of a bucket, and the bucket itself, are three stores', async () => {

@@ -5,7 +5,7 @@ import type { TokenCredentialOptions } from '@azure/identity'
 import type { BlockBlobUploadOptions, ContainerClient } from '@azure/storage-blob'
 import { invalidRequest } from '../../../../codec/errors.ts'
 import type { AzureOptions } from '../../cloud-options.ts'
-import type { ObjectInfo, PutAnswer, PutOptions } from '../../object-store.ts'
+import type { DeleteAnswer, ObjectInfo, PutAnswer, PutOptions } from '../../object-store.ts'
 import type { RequestWatch } from '../request-watch.ts'
 import { azureAccount } from './azure-account.ts'
 import {
@@ -116,8 +116,7 @@ class AzureClient implements CloudClient {
     { ifNoneMatch, ifMatch, metadata = {} }: PutOptions,
     watch: RequestWatch,
   ): Promise<PutAnswer> {
-    // No object has such a version, and each would match any.
-    if (ifMatch === '' || ifMatch === '*') return 'changed'
+    if (matchesAny(ifMatch)) return 'changed'
     // The SDK sends the checksum, but its type of the options lacks it.
     const options: BlockBlobUploadOptions & { transactionalContentMD5: Uint8Array } = {
       conditions: ifNoneMatch ? { ifNoneMatch: '*' } : ifMatch === undefined ? {} : { ifMatch },
@@ -193,10 +192,24 @@ class AzureClient implements CloudClient {
     throw new Error('the response is not a listing')
   }
 
-  async delete(key: string, watch: RequestWatch): Promise<void> {
-    const blob = this.#container.getBlobClient(key)
-    await blob.delete({ abortSignal: watch.signal }).catch(nullIfAbsent)
+  async delete(key: string, watch: RequestWatch, ifMatch?: string): Promise<DeleteAnswer> {
+    if (matchesAny(ifMatch)) return 'changed'
+    const conditions = ifMatch === undefined ? {} : { ifMatch }
+    try {
+      await this.#container.getBlobClient(key).delete({ conditions, abortSignal: watch.signal })
+      return 'deleted'
+    } catch (thrown) {
+      const error = failureOf(thrown)
+      if (error.name === 'BlobNotFound') return 'changed'
+      if (ifMatch !== undefined && error.name === 'ConditionNotMet') return 'changed'
+      throw error
+    }
   }
+}
+
+/** No object has such a version, but as a condition it would match every one. */
+function matchesAny(ifMatch: string | undefined): boolean {
+  return ifMatch === '' || ifMatch === '*'
 }
 
 function hierarchicalAccount(): Error {

@@ -1,7 +1,13 @@
 /** The requests to one bucket of Google or Azure, on which CloudObjectStore builds the contract. */
 import type { Readable } from 'node:stream'
 import { invalidRequest } from '../../../../codec/errors.ts'
-import type { ObjectInfo, ObjectPage, PutAnswer, PutOptions } from '../../object-store.ts'
+import type {
+  DeleteAnswer,
+  ObjectInfo,
+  ObjectPage,
+  PutAnswer,
+  PutOptions,
+} from '../../object-store.ts'
 import type { RequestWatch } from '../request-watch.ts'
 
 /**
@@ -15,7 +21,8 @@ export interface CloudClient {
   get(key: string, range: ByteRange, watch: RequestWatch): Promise<Download | 'empty' | null>
   head(key: string, watch: RequestWatch): Promise<ObjectInfo | null>
   list(query: ListQuery, watch: RequestWatch): Promise<ListedPage>
-  delete(key: string, watch: RequestWatch): Promise<void>
+  /** @param ifMatch deletes only this version */
+  delete(key: string, watch: RequestWatch, ifMatch?: string): Promise<DeleteAnswer>
 }
 
 export interface ByteRange {

@@ -26,6 +26,7 @@ import type {
   AbortedUploads,
   AbortUploadsOptions,
   CallOptions,
+  DeleteAnswer,
   GetOptions,
   ListOptions,
   ObjectInfo,
@@ -89,7 +90,7 @@ export class S3ObjectStore implements ObjectStore {
     checkKey(key)
     checkMetadata(key, metadata)
     if (ifMatch === undefined) return await this.#put(key, body, options, undefined)
-    const bare = ifMatch.replace(/^"(.+)"$/, '$1')
+    const bare = withoutQuotes(ifMatch)
     const [usual, other] = this.#wantsBareEtags ? [bare, ifMatch] : [ifMatch, bare]
     const answer = await this.#put(key, body, options, usual)
     if (answer === 'created' || other === usual) return answer
@@ -214,6 +215,27 @@ export class S3ObjectStore implements ObjectStore {
     call.end()
   }
 
+  async deleteIfMatch(
+    key: string,
+    version: string,
+    options: CallOptions = {},
+  ): Promise<DeleteAnswer> {
+    checkKey(key)
+    // No object has such a version, and each would match any.
+    if (version === '' || version === '*') return 'changed'
+    const IfMatch = this.#wantsBareEtags ? withoutQuotes(version) : version
+    return await this.#call('delete', key, options, async ({ connection, sending }) => {
+      const { client, sdk } = connection
+      try {
+        await client.send(new sdk.DeleteObjectCommand({ ...this.#object(key), IfMatch }), sending)
+        return 'deleted'
+      } catch (error) {
+        if (statusOf(error) === PRECONDITION_FAILED || isAbsent(error)) return 'changed'
+        throw error
+      }
+    })
+  }
+
   /** @returns the keys to delete one by one: not every service has DeleteObjects */
   async #deleteTogether(
     keys: readonly string[],
@@ -318,6 +340,10 @@ export class S3ObjectStore implements ObjectStore {
       throw s3Error(error, place)
     }
   }
+}
+
+function withoutQuotes(etag: string): string {
+  return etag.replace(/^"(.+)"$/, '$1')
 }
 
 function nullIfAbsent(error: unknown): null {
