@@ -34,14 +34,14 @@ export function putRecordBatch(
 ): void {
   const start = out.raw(tp).length
   putBatchHeader(out, NO_SHARD, 0, 0)
-  const rows = putRecordRows(out, bytes, operations, 'operations')
+  const rows = putRecordRows(out, bytes, operations)
   setBatchRows(out.bytes, start, rows)
 }
 
 /**
  * Appends the rows that the operations make.
  * @param prefix of the rows' keys
- * @param field names the operations in errors
+ * @param field names the operations; it is called only for an error
  * @returns how many rows
  * @throws INVALID_REQUEST
  */
@@ -49,29 +49,36 @@ export function putRecordRows(
   out: ByteWriter,
   prefix: Uint8Array,
   operations: readonly RecordBatchOperation[],
-  field: string,
+  field: () => string = operationsField,
 ): number {
-  const { length } = checkArray(operations, field)
+  if (!Array.isArray(operations)) checkArray(operations, field())
+  const { length } = operations
   if (length > OPERATIONS_MAX)
     throw invalidRequest(
       `a batch of ${length} operations is too large; the limit is ${OPERATIONS_MAX}`,
     )
-  const keys = new EncodedKeys(length)
+  // A single row needs no sorting, and most partitions of a commit have one.
+  const keys = length > 1 ? new EncodedKeys(length) : undefined
   const rowStarts: number[] = new Array(length + 1)
   for (let i = 0; i < length; i++) {
     const operation = operations[i]
     if (typeof operation !== 'object' || operation === null) {
-      checkObject(operation, `${field}[${i}]`)
+      checkObject(operation, `${field()}[${i}]`)
     }
     const key = keyOf(operation, field, i)
     rowStarts[i] = out.length
-    keys.set(i, putRecordRow(out, prefix, key, valueIn(operation, field, i)), key.length)
+    const keyStart = putRecordRow(out, prefix, key, valueIn(operation, field, i))
+    keys?.set(i, keyStart, key.length)
   }
   rowStarts[length] = out.length
-  const order = keys.orderIn(out.dataView)
+  const order = keys?.orderIn(out.dataView)
   if (order === undefined) return length
   reorder(out, rowStarts, order)
   return order.length
+}
+
+function operationsField(): string {
+  return 'operations'
 }
 
 /** Puts the last rows of `out` into an order, by way of the memory behind them. */
@@ -89,9 +96,9 @@ function reorder(out: ByteWriter, rowStarts: readonly number[], order: readonly 
   out.length = start + at - end
 }
 
-function keyOf({ key }: RecordBatchOperation, field: string, i: number): Uint8Array {
+function keyOf({ key }: RecordBatchOperation, field: () => string, i: number): Uint8Array {
   const isPlain = key instanceof Uint8Array && key.length > 0 && key.length <= RECORD_KEY_BYTES_MAX
-  return isPlain ? key : recordKey(key, `${field}[${i}].key`)
+  return isPlain ? key : recordKey(key, `${field()}[${i}].key`)
 }
 
 /** As recordKey(), in memory of its own: the caller may change its array once the call returns. */
@@ -103,15 +110,15 @@ export function ownKey(key: RecordKey, field: string): Uint8Array {
 /** Undefined for a delete. */
 function valueIn(
   operation: RecordBatchOperation,
-  field: string,
+  field: () => string,
   i: number,
 ): Uint8Array | undefined {
   if (operation.type === 'delete') return undefined
   if (operation.type !== 'put') {
     const { type } = operation as { type: unknown }
-    throw invalidRequest(`${field}[${i}].type must be put or delete, not ${show(type)}`)
+    throw invalidRequest(`${field()}[${i}].type must be put or delete, not ${show(type)}`)
   }
   const { value } = operation
   const isPlain = value instanceof Uint8Array && value.length > 0 && value.length <= VALUE_BYTES_MAX
-  return isPlain ? value : checkBytes(value, `${field}[${i}].value`, VALUE_BYTES_MAX)
+  return isPlain ? value : checkBytes(value, `${field()}[${i}].value`, VALUE_BYTES_MAX)
 }

@@ -74,7 +74,7 @@ function putCountedRows(
   const { length } = checkArray(operations, 'operations')
   const countAt = out.length
   const rowsAt = out.varint(length).length
-  const count = putRecordRows(out, place.bytes, operations, 'operations')
+  const count = putRecordRows(out, place.bytes, operations)
   if (count === length) return
   // Some operations have the same key.
   const rows = out.bytes.slice(rowsAt, out.length)

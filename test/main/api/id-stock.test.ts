@@ -69,6 +69,21 @@ test('an id has half of its lifetime left, by either clock', async t => {
   await assert.rejects(slow, { code: 'UNAVAILABLE', message: /preregistrationTtlMs \(1000\)/ })
 })
 
+test('takeNow() gives only ids that have arrived and are fresh, and refills as take()', async t => {
+  const { stock, take, refills } = stockOf(t)
+  const waiting = stock.take(10)
+  assert.equal(stock.takeNow(10), undefined)
+  assert.deepEqual([...(await take(1)), await waiting], ['0.1', '0.0'])
+  for (let i = 2; i < 10; i++) assert.equal(stock.takeNow(10), `0.${i}`)
+  assert.equal(stock.takeNow(10), undefined)
+  assert.deepEqual(await take(1), ['1.0'])
+  assert.equal(stock.takeNow(10), '1.1')
+  const sent = refills.length
+  t.mock.timers.tick(TTL_MS / 2 + 1)
+  assert.equal(stock.takeNow(10), undefined)
+  assert.equal(refills.length, sent)
+})
+
 test('a failed refill fails only the callers that have waited for all of it', async t => {
   const { stock, take, refills } = stockOf(t)
   const first = stock.take(10)
