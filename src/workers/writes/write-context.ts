@@ -37,15 +37,14 @@ export interface WriteContext {
 export const keys: KeyBuilder = new KeyBuilder()
 export const scratch: ByteWriter = new ByteWriter(1024)
 
-/** @throws CONFLICT when the extents of a partition are too many bytes to count */
-export function expectCountable(tp: Uint8Array, sizeBytes: number): void {
-  if (sizeBytes <= Number.MAX_SAFE_INTEGER) return
-  throw conflict(`the extents of ${describeTp(tp)} would be more than 2^53 - 1 bytes`)
+/** The extents of a partition are too many bytes to count. */
+export function uncountable(tp: Uint8Array): MetastoreError {
+  return conflict(`the extents of ${describeTp(tp)} would be more than 2^53 - 1 bytes`)
 }
 
 /** @throws CONFLICT when the partition's extents are too many bytes to count */
 export function putPartition(context: WriteContext, tp: Uint8Array, row: PartitionRow): void {
-  expectCountable(tp, row.sizeBytes)
+  if (row.sizeBytes > Number.MAX_SAFE_INTEGER) throw uncountable(tp)
   // The next append then reads no row. No such write changes the last term.
   const { heads } = context
   const head = heads.find(tp)
