@@ -95,6 +95,12 @@ export const TRANSFER = 0x80
 /** The follower needs no message for a new commit index alone (main/raft/lazy-commit.ts). */
 export const PATIENT = 1
 
+/**
+ * The `rejectHint` of a response that rejects nothing, and of a beat: the sender's disk is full
+ * (main/replication/full-members.ts).
+ */
+export const DISK_FULL = 1
+
 /** The leader may confirm the read by its lease (main/raft/follower-reads.ts). */
 export const ACCEPTS_LEASE = 1
 /** From this wire version on, a readIndex carries its sender's term. */

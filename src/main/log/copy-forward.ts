@@ -9,11 +9,12 @@
  * Invariants:
  * 1. Of a group, all live entries are copied or none. Recovery reads a copy like any other entry,
  *    which replaces all entries from its index on.
- * 2. The copies are in the segment's start, which is on disk before the segment gets its name. So a
- *    crash leaves all copies or none.
+ * 2. A crash leaves all copies or none. They are in the start of a new segment, which is on disk
+ *    before the segment gets its name. On a full disk they are an atomic round of the newest one.
  * 3. The originals count as dead when a record after the copies is durable.
  *
- * Nothing is copied while more than half of the log would have to be, or while the disk is full.
+ * Nothing is copied while more than half of the log would have to be. On a full disk the copies
+ * take the reserve, so they have no rows, and are only made if that frees the oldest segment.
  */
 import { corruption } from '../../codec/errors.ts'
 import {
@@ -22,14 +23,18 @@ import {
   encodeLogRecord,
   encodeVote,
   LOG_HARD_STATE,
+  logRecordBytes,
 } from '../../codec/log/log-format.ts'
 import type { GroupIndex } from './group-index.ts'
 import type { GroupTable } from './group-table.ts'
+import { ENTRY_KIND } from './replicated-log.ts'
 import type { SegmentTable } from './segment.ts'
 import type { SegmentWriter } from './segment-writer.ts'
 
 /** The most that one start() copies, and the greatest group that is copied. */
 const COPIED_BYTES_MAX = 1048576
+/** The record that follows the copies. */
+const MARK_BYTES = logRecordBytes(encodeVote(0).length)
 
 export interface CopyForwardOptions {
   readonly segments: SegmentTable
@@ -67,9 +72,10 @@ export class CopyForward {
     return this.#underWay !== null
   }
 
-  /** Whether the log is too long, and its segments have changed since the last start(). */
+  /** Whether the disk is full, or the log is too long and its segments have changed. */
   get isDue(): boolean {
     const { segments, writer, logBytesMax } = this.#options
+    if (writer.isFull) return true
     if (this.#seenChanges === segments.changes || segments.sizeBytes <= logBytesMax) return false
     return writer.isNextReady()
   }
@@ -90,9 +96,13 @@ export class CopyForward {
     if (segments.count < 2 || !isAllowed()) return []
     const { sequence } = segments.oldest
     const holding = groups.all().filter(({ firstSequence }) => firstSequence === sequence)
-    const chosen = this.#choose()
+    const withRows = writer.isFull ? holding.filter(hasRows) : []
+    if (withRows.length > 0) return withRows.map(({ group }) => group)
+    const chosen = writer.isFull
+      ? new Set(this.#fitsReserve(holding) ? holding : [])
+      : this.#choose()
     const isOfUse = holding.some(index => chosen.has(index))
-    if (isOfUse && this.#underWay === null && writer.isNextReady()) {
+    if (isOfUse && this.#underWay === null && (writer.isFull || writer.isNextReady())) {
       this.#underWay = this.#copy(chosen)
         .catch(onFailure)
         .finally(() => {
@@ -131,6 +141,12 @@ export class CopyForward {
       room -= index.sizeBytes
     }
     return chosen
+  }
+
+  #fitsReserve(groups: readonly GroupIndex[]): boolean {
+    const { file, roomBytes } = this.#options.segments.newest
+    const copiedBytes = groups.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    return file !== null && copiedBytes + MARK_BYTES <= roomBytes && !groups.some(hasRows)
   }
 
   async #copy(groups: Iterable<GroupIndex>): Promise<void> {
@@ -175,8 +191,11 @@ export class CopyForward {
     for (const { index, state } of copies) if (stateOf(index) !== state) this.#busy.add(index)
     const { sequence: oldest } = segments.oldest
     const isOfUse = whole.some(({ index }) => index.firstSequence === oldest)
-    if (!isOfUse || !writer.isNextReady()) return
-    let offset = writer.beginSegment(Buffer.concat(whole.map(({ records }) => records)), 0)
+    if (!isOfUse) return
+    const groups = whole.map(({ index }) => index)
+    const copied = Buffer.concat(whole.map(({ records }) => records))
+    if (!(writer.isFull ? this.#fitsReserve(groups) : writer.isNextReady(copied.length))) return
+    let offset = writer.isFull ? this.#append(copied) : writer.beginSegment(copied, 0)
     const { sequence } = segments.newest
     // This record repeats the group's state. When it is durable, so are the copies.
     const { group, term, vote } = whole[0].index
@@ -187,6 +206,29 @@ export class CopyForward {
     }
     writer.write()
   }
+
+  /** Appends records to the newest segment. @returns the offset of the first */
+  #append(records: Uint8Array): number {
+    const { segments, writer } = this.#options
+    const { end } = segments.newest
+    const record = emptyLogRecord()
+    writer.atomically(() => {
+      for (let at = 0; at < records.length; at += logRecordBytes(record.payloadBytes)) {
+        decodeLogRecord(records, at, records.length, record)
+        const { type, kind, group, term, index, payloadStart, payloadBytes } = record
+        const payload = records.subarray(payloadStart, payloadStart + payloadBytes)
+        writer.append(type, kind, group, term, index, payload)
+      }
+    })
+    return end
+  }
+}
+
+function hasRows(index: GroupIndex): boolean {
+  for (let entry = index.cutIndex + 1; entry <= index.lastIndex; entry++) {
+    if (index.kindAt(index.slotOf(entry)) === ENTRY_KIND.rows) return true
+  }
+  return false
 }
 
 /** A text that changes with every change of the group's entries. */

@@ -4,9 +4,10 @@
  * record into memory, and return a ticket. write(), called once a turn, starts the write. Whoever
  * called reportTo() is told up to which ticket all records are on disk.
  *
- * Main thread only. The caller must slow down when `pendingBytes` grows, or while `isFull`: on a
- * full disk, records wait in memory for room. A failed write or sync is never repeated, because it
- * is not known what is on disk: onFatal is called once, and every later append throws.
+ * Main thread only. The caller must slow down when `pendingBytes` grows, and ask hasRoomForRows()
+ * before it appends rows: on a full disk, records wait in memory for room, and so do all behind
+ * them. A failed write or sync is never repeated, because it is not known what is on disk: onFatal
+ * is called once, and every later append throws.
  */
 
 import { MetastoreError } from '../../codec/errors.ts'
@@ -29,8 +30,9 @@ import { type LogEntry, placesOf, readEntries, replaySegments } from './entry-re
 import { GroupTable } from './group-table.ts'
 import { type LogFiles, type LogLogger, openLogFiles, settled } from './log-files.ts'
 import { recoverSegments } from './recovery.ts'
-import { type Segment, SegmentTable, segmentBytesFor } from './segment.ts'
+import { type Segment, SegmentTable } from './segment.ts'
 import { mayRepeatSync, type Schedule } from './segment-pipeline.ts'
+import { SegmentSizes, segmentBytesFor } from './segment-sizes.ts'
 import { SegmentWriter } from './segment-writer.ts'
 import { SpareSegments } from './spare-segments.ts'
 
@@ -66,6 +68,10 @@ interface Waiter {
 
 export class DiskLog {
   #onDurable: (ticket: number) => void = () => {}
+  #onRoom: () => void = () => {}
+  readonly #onDiskFull: ((sizeBytes: number) => void)[] = []
+  /** See expectRows(). */
+  #expectedBytes = 0
   readonly #options: DiskLogOptions
   readonly #files: LogFiles
   readonly #segments: SegmentTable
@@ -124,14 +130,19 @@ export class DiskLog {
       const spares = new SpareSegments(files, segmentBytesMax, logBytesMax)
       await spares.clear()
       const writer = await SegmentWriter.start({
-        ...{ files, segments, spares, segmentBytesMax, durability, logger },
+        ...{ files, segments, spares, durability, logger },
+        sizes: new SegmentSizes(segmentBytesMax),
         schedule: options.schedule ?? scheduleTimer,
         baseState: () => groups.all(),
         onProgress: () => log.#progressed(),
         onFailure: (file, error) => log.#fail(file, error),
+        onDiskFull: sizeBytes => {
+          for (const listener of log.#onDiskFull) listener(sizeBytes)
+        },
       })
       const log = new DiskLog(options, files, segments, groups, writer, spares)
       log.#removeSegments()
+      await writer.prepare()
       return log
     } catch (error) {
       await segments.closeFiles()
@@ -140,9 +151,18 @@ export class DiskLog {
     }
   }
 
-  /** `onDurable` is called after each write from now on: everything up to `ticket` is durable. */
-  reportTo(onDurable: (ticket: number) => void): void {
+  /**
+   * @param onDurable called after each write from now on: everything up to `ticket` is durable
+   * @param onRoom called when expected rows may have room
+   */
+  reportTo(onDurable: (ticket: number) => void, onRoom: () => void = () => {}): void {
     this.#onDurable = onDurable
+    this.#onRoom = onRoom
+  }
+
+  /** `listener` is called each time that the disk has no room for a file of `sizeBytes`. */
+  onDiskFull(listener: (sizeBytes: number) => void): void {
+    this.#onDiskFull.push(listener)
   }
 
   /** `onRound` is told how many seconds each write and its sync take from now on. */
@@ -325,6 +345,21 @@ export class DiskLog {
     return this.#writer.isFull
   }
 
+  /**
+   * Whether records of so many bytes would leave the log its reserve (segment-sizes.ts): in the
+   * files that it has, or on a disk with plenty of free space.
+   */
+  hasRoomForRows(sizeBytes: number): boolean {
+    return this.#writer.hasRoomForRows(sizeBytes)
+  }
+
+  /** Makes room for rows of so many bytes, or finds the disk full. 0: no rows wait any more. */
+  expectRows(sizeBytes: number): void {
+    if (sizeBytes === this.#expectedBytes) return
+    this.#expectedBytes = sizeBytes
+    this.#writer.expectRows(sizeBytes)
+  }
+
   /** The newest ticket that is durable. */
   get durableTicket(): number {
     return this.#writer.durableTicket
@@ -335,9 +370,9 @@ export class DiskLog {
     return this.#writer.lastRoundMs
   }
 
-  /** Bytes of the records that are not durable yet. */
+  /** Bytes of the records that are not durable yet, and of the expected rows. */
   get pendingBytes(): number {
-    return this.#writer.pendingBytes
+    return this.#writer.pendingBytes + this.#expectedBytes
   }
 
   /** Bytes of all records in the segments, including those of cut and replaced entries. */
@@ -351,7 +386,7 @@ export class DiskLog {
   }
 
   /**
-   * Call it while the log is too long.
+   * Call it while the log is too long, or the disk is full.
    * @returns the groups that keep the oldest segment and are too large or too busy to be copied.
    * Flush them, so that their entries can be cut.
    */
@@ -391,6 +426,10 @@ export class DiskLog {
     }
     this.#removeSegments()
     if (this.#copyForward.isDue) this.#copyForward.start()
+    if (this.#expectedBytes === 0) return
+    // The header of the next segment may have grown.
+    this.#writer.expectRows(this.#expectedBytes)
+    this.#onRoom()
   }
 
   /**
@@ -408,6 +447,7 @@ export class DiskLog {
       .finally(() => {
         this.#removal = null
         this.#removeSegments()
+        if (this.#removal === null) this.#writer.retry()
       })
   }
 

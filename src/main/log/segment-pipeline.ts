@@ -12,13 +12,17 @@
  * need no more room. Only these two steps can find the disk full. Nothing is lost by that, so a
  * step that finds no room is repeated until it succeeds, and so is one that finds no descriptor or
  * no memory. Any other error ends the log.
+ *
+ * A failed step 1 keeps no bytes. It tries smaller files if the log could not go on otherwise: when
+ * it has no older segment to remove, or has used half of its reserve (segment-sizes.ts).
  */
 import { markLeftovers, segmentName } from '../../codec/log/segment-header.ts'
 import { backoffMs } from '../../shared/backoff.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { type LogFile, type LogFiles, type LogLogger, settled, writeZeros } from './log-files.ts'
-import { nextSegmentBytes, type Segment, type SegmentTable } from './segment.ts'
-import { Scrub, type SpareSegments } from './spare-segments.ts'
+import type { Segment, SegmentTable } from './segment.ts'
+import type { SegmentSizes } from './segment-sizes.ts'
+import { Scrub, SPARE_SUFFIX, type SpareSegments } from './spare-segments.ts'
 
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 2000
@@ -31,9 +35,11 @@ export interface SegmentPipelineOptions {
   readonly segments: SegmentTable
   readonly spares: SpareSegments
   readonly durability: 'fsync' | 'os'
-  readonly segmentBytesMax: number
+  readonly sizes: SegmentSizes
   readonly schedule: Schedule
   readonly logger: LogLogger | undefined
+  /** Called each time that the disk has no room for a file of this size. */
+  readonly onDiskFull: (sizeBytes: number) => void
 }
 
 /** A file that is to become a segment. */
@@ -53,8 +59,10 @@ export class SegmentPipeline {
   #blank: BlankFile | null = null
   /** The segment whose first round is due. */
   #due: Segment | null = null
-  /** Whether a blank file is wanted although the newest segment is not half full. */
-  #isBlankWanted = false
+  /** The size of the blank file that isNextReady() has missed; 0 if there is none. */
+  #wantedBytes = 0
+  /** The size of the blank file that waiting rows need; 0 if none wait. */
+  #neededBytes = 0
   #isBusy = false
   #isStopped = false
   #isFull = false
@@ -90,17 +98,44 @@ export class SegmentPipeline {
     return this.#cancelRetry !== null
   }
 
+  /** The size of the file that is ready for the next segment without one; 0 if there is none. */
+  get blankBytes(): number {
+    return this.#blank?.sizeBytes ?? 0
+  }
+
+  /** The size of a segment that begins now, so that it needs as little new space as possible. */
+  get nextBytes(): number {
+    const { segments, sizes } = this.#options
+    const { newest } = segments
+    if (this.#blank !== null && newest.file !== null) return this.#blank.sizeBytes
+    return this.#isFull ? sizes.min : sizes.after(newest.sizeBytes)
+  }
+
+  /** Has a blank file of at least this size made. 0 withdraws the request. */
+  need(sizeBytes: number): void {
+    this.#neededBytes = sizeBytes
+    this.advance()
+  }
+
+  /** Space was freed: ends the pause before the next attempt. */
+  retry(): void {
+    if (this.#cancelRetry === null) return
+    this.#cancelRetry()
+    this.#cancelRetry = null
+    this.advance()
+  }
+
   /** Makes the file of a segment whose first round is due. Then calls onStep. */
   create(segment: Segment): void {
     this.#due = segment
     this.advance()
   }
 
-  /** Whether a new segment could begin without waiting for room; if not, its file is made now. */
-  isNextReady(): boolean {
+  /** Whether a segment of this size could begin without waiting; if not, its file is made now. */
+  isNextReady(sizeBytes: number): boolean {
     if (this.#options.segments.newest.file === null) return false
-    if (this.#blank !== null) return !this.#isFull
-    this.#isBlankWanted = true
+    if (this.blankBytes >= sizeBytes) return !this.#isFull
+    this.#wantedBytes = sizeBytes
     this.advance()
     return false
   }
@@ -142,26 +177,67 @@ export class SegmentPipeline {
   }
 
   #nextStep(): Promise<void> | null {
-    const { segments, segmentBytesMax } = this.#options
-    if (this.#blank !== null) return this.#due === null ? null : this.#nameBlank(this.#due)
+    const { segments, sizes } = this.#options
     const { newest } = segments
+    const blank = this.#blank
+    if (blank !== null && this.#due !== null) return this.#nameBlank(this.#due)
     if (newest.file === null) {
       const next = segments.all().find(({ file }) => file === null) ?? newest
-      return this.#makeBlank(next.sequence, next.sizeBytes)
+      return blank === null ? this.#makeBlank(next.sequence, next.sizeBytes) : null
     }
-    if (!this.#isBlankWanted && newest.end <= newest.sizeBytes / 2) return null
-    return this.#makeBlank(newest.sequence + 1, nextSegmentBytes(newest, segmentBytesMax))
+    const isDue = newest.end > newest.sizeBytes / 2 || newest.sizeBytes < sizes.first
+    const askedBytes = Math.max(this.#neededBytes, this.#wantedBytes)
+    if (!isDue && askedBytes === 0) return null
+    const neededBytes = Math.max(askedBytes, sizes.first)
+    return this.blankBytes < neededBytes ? this.#makeNextBlank(neededBytes) : null
   }
 
+  async #makeNextBlank(neededBytes: number): Promise<void> {
+    const { segments, sizes } = this.#options
+    const { newest } = segments
+    let sizeBytes = Math.max(neededBytes, sizes.after(newest.sizeBytes))
+    // The first failure lets the cache make room for a file of the usual size.
+    let bytesMin = segments.count === 1 && this.#isFull ? neededBytes : sizeBytes
+    if (newest.roomBytes < sizes.reserveOf(newest.sizeBytes) / 2) {
+      bytesMin = this.#blank === null ? sizes.min : neededBytes
+    }
+    for (; ; sizeBytes = sizes.halved(sizeBytes, bytesMin)) {
+      try {
+        return await this.#makeBlank(newest.sequence + 1, sizeBytes)
+      } catch (error) {
+        if (!isDiskFull(error) || sizeBytes <= bytesMin || this.#isStopped) throw error
+      }
+    }
+  }
+
+  /** Replaces a blank file that is too small, but only when the larger one exists. */
   async #makeBlank(sequence: number, sizeBytes: number): Promise<void> {
-    const { files, segments, spares } = this.#options
+    const { files, spares } = this.#options
+    const smaller = this.#blank
     const spare = spares.has(sizeBytes) ? await spares.take() : undefined
-    const name = spare?.name ?? `${segmentName(sequence)}.new`
-    const filling = segments.all().findLast(({ file }) => file !== null)
-    const file =
-      spare?.file ?? (await openZeros(files, name, sizeBytes, filling?.roundBytes ?? Infinity))
+    const suffix = smaller === null ? '.new' : `.${sizeBytes}${SPARE_SUFFIX}`
+    const name = spare?.name ?? segmentName(sequence) + suffix
+    const file = spare?.file ?? (await this.#preallocate(name, sizeBytes))
     this.#blank = { file, name, sizeBytes, hasLeftovers: spare !== undefined }
-    this.#isBlankWanted = false
+    this.#wantedBytes = 0
+    if (smaller === null) return
+    await smaller.file.close()
+    await files.remove(smaller.name)
+  }
+
+  async #preallocate(name: string, sizeBytes: number): Promise<LogFile> {
+    const { files, segments, spares } = this.#options
+    const filling = segments.all().findLast(({ file }) => file !== null)
+    try {
+      return await openZeros(files, name, sizeBytes, filling?.roundBytes ?? Infinity)
+    } catch (error) {
+      if (isDiskFull(error)) {
+        // The file may not exist.
+        await files.remove(name).catch(() => undefined)
+        await spares.drop()
+      }
+      throw error
+    }
   }
 
   async #nameBlank(segment: Segment): Promise<void> {
@@ -202,8 +278,8 @@ export class SegmentPipeline {
   }
 
   #failed(error: Error): void {
-    const { segments, logger, schedule } = this.#options
-    const file = (this.#due ?? segments.newest).name
+    const { segments, sizes, logger, schedule, onDiskFull } = this.#options
+    const { name: file, sizeBytes } = this.#due ?? segments.newest
     if (!isDiskFull(error) && !isShortage(error)) {
       this.stop()
       this.#onFailure(file, error)
@@ -216,11 +292,14 @@ export class SegmentPipeline {
       logger?.warn({ file, err: error }, message)
     }
     this.#isFull = true
+    // On a full disk, copies need no new segment.
+    this.#wantedBytes = 0
     const pauseMs = backoffMs(++this.#failures, RETRY_MS_MIN, RETRY_MS_MAX)
     this.#cancelRetry = schedule(() => {
       this.#cancelRetry = null
       this.advance()
     }, pauseMs)
+    if (isDiskFull(error)) onDiskFull(Math.max(this.#neededBytes, sizes.after(sizeBytes)))
   }
 
   #endFull(): void {
@@ -268,8 +347,9 @@ export async function endSegment(files: LogFiles, segment: Segment): Promise<voi
 }
 
 /** Whether the disk, or this user's quota of it, has no room left. */
-function isDiskFull(error: Error): boolean {
-  return 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT')
+function isDiskFull(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException
+  return code === 'ENOSPC' || code === 'EDQUOT'
 }
 
 /** Whether the sync of a directory has not begun, because the directory could not be opened. */

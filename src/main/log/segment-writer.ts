@@ -8,17 +8,21 @@
  * A round lies in one segment. When a record does not fit, the filling round is sealed, and the
  * next round begins a new segment. SegmentPipeline makes the segment's file when all rounds before
  * it are on disk; on a full disk the round waits for that. The first failure ends the writer.
+ *
+ * A power cut leaves all records of an *atomic* round, or none. Its first bytes are written last,
+ * when all others are on disk. Until then recovery takes the round for a torn write.
  */
 
 import { invalidRequest } from '../../codec/errors.ts'
 import {
   encodeLogRecord,
+  LOG_ALIGNMENT_BYTES,
   LOG_PAYLOAD_BYTES_MAX,
   logRecordBytes,
 } from '../../codec/log/log-format.ts'
-import type { LogGroupState } from '../../codec/log/segment-header.ts'
+import { type LogGroupState, segmentHeaderBytes } from '../../codec/log/segment-header.ts'
 import { clock } from '../../shared/clock.ts'
-import type { Done } from './log-files.ts'
+import type { Done, LogFile } from './log-files.ts'
 import { newSegment, type Segment } from './segment.ts'
 import { SegmentPipeline, type SegmentPipelineOptions } from './segment-pipeline.ts'
 
@@ -28,6 +32,10 @@ const NOTHING = new Uint8Array(0)
 const SPARE_BYTES_MAX = 8388608
 /** One round is in flight, one is sealed and one fills. */
 const SPARES_MAX = 3
+/** The length and checksum of a record. They lie in one sector, so no power cut tears them. */
+const HEAD_BYTES = LOG_ALIGNMENT_BYTES
+/** A disk with more free space has room for the next files, although flushes write to it too. */
+const PLENTY_BYTES = 268435456
 
 export interface SegmentWriterOptions extends SegmentPipelineOptions {
   /** The groups' state after all records appended so far, for the header of a new segment. */
@@ -47,6 +55,7 @@ interface Round {
   lastTicket: number
   /** A write that is still under way uses `bytes`, so they must never change. */
   isHeld: boolean
+  isAtomic: boolean
 }
 
 /** The place in memory of a record that is not on disk yet; borrowed until the next turn. */
@@ -90,10 +99,10 @@ export class SegmentWriter {
 
   /** Continues after the last record of the newest segment. Creates the first one of a new log. */
   static async start(options: SegmentWriterOptions): Promise<SegmentWriter> {
-    const { segments, segmentBytesMax } = options
+    const { segments, sizes } = options
     const isNew = segments.count === 0
     if (isNew) {
-      segments.add(newSegment(undefined, options.baseState(), NOTHING, 0, segmentBytesMax))
+      segments.add(newSegment(undefined, options.baseState(), NOTHING, 0, sizes.first))
     }
     const writer = new SegmentWriter(options)
     try {
@@ -146,9 +155,66 @@ export class SegmentWriter {
     return round.start + at
   }
 
-  /** Whether a new segment could begin without waiting for room; if not, its file is made now. */
-  isNextReady(): boolean {
-    return this.#pipeline.isNextReady()
+  /** Calls `append`, whose records must fit into the newest segment, for one atomic round. */
+  atomically(append: () => void): void {
+    this.#seal()
+    this.#filling.isAtomic = true
+    append()
+    this.#seal()
+  }
+
+  /** See DiskLog.hasRoomForRows(). */
+  hasRoomForRows(rowBytes: number): boolean {
+    const { segments, sizes, baseState } = this.#options
+    const { newest } = segments
+    const { blankBytes } = this.#pipeline
+    const leftBytes = newest.roomBytes - rowBytes
+    const reserveBytes = sizes.reserveOf(newest.sizeBytes)
+    if (newest.file === null) {
+      const isOnlyOne = segments.get(newest.sequence - 1).file !== null
+      if (isOnlyOne && blankBytes >= newest.sizeBytes && leftBytes >= reserveBytes) return true
+    } else if (leftBytes >= reserveBytes || (leftBytes >= 0 && blankBytes >= sizes.first)) {
+      return true
+    } else if (blankBytes > 0) {
+      if (blankBytes >= sizes.forRows(segmentHeaderBytes(baseState()), rowBytes)) return true
+    }
+    return this.#hasPlenty(rowBytes)
+  }
+
+  /** See DiskLog.expectRows(). */
+  expectRows(rowBytes: number): void {
+    const { sizes, baseState } = this.#options
+    const headerBytes = segmentHeaderBytes(baseState())
+    this.#pipeline.need(rowBytes === 0 ? 0 : sizes.forRows(headerBytes, rowBytes))
+  }
+
+  /** On a disk with little space, resolves when the next file has been tried, if it is due. */
+  async prepare(): Promise<void> {
+    if (this.#hasPlenty(0)) return
+    this.#pipeline.advance()
+    await this.idle()
+  }
+
+  /** A file was removed, so a step that has found the disk full may succeed. */
+  retry(): void {
+    this.#pipeline.retry()
+  }
+
+  #hasPlenty(rowBytes: number): boolean {
+    if (this.isFull) return false
+    const freeBytes = this.#options.files.freeBytes?.() ?? Number.POSITIVE_INFINITY
+    return freeBytes - this.pendingBytes - rowBytes >= PLENTY_BYTES
+  }
+
+  /** Whether a segment with these copies could begin at once. If not, its file is made now. */
+  isNextReady(copiedBytes = 0): boolean {
+    const { sizes, baseState } = this.#options
+    // With plenty of space, the file may grow when it gets its start.
+    const isAnyFile = copiedBytes === 0 || this.#hasPlenty(copiedBytes)
+    const sizeBytes = isAnyFile
+      ? 1
+      : sizes.forRows(segmentHeaderBytes(baseState()) + copiedBytes, 0)
+    return this.#pipeline.isNextReady(sizeBytes)
   }
 
   /**
@@ -157,12 +223,13 @@ export class SegmentWriter {
    * @returns the offset of the first copy
    */
   beginSegment(copied: Uint8Array, recordBytes: number): number {
-    const { segments, segmentBytesMax, baseState } = this.#options
+    const { segments, baseState } = this.#options
     const previous = this.#filling
     if (previous.length > 0) this.#sealed.push(previous)
     else this.#keepSpare(previous)
     const groups = baseState()
-    const segment = newSegment(previous.segment, groups, copied, recordBytes, segmentBytesMax)
+    const { nextBytes } = this.#pipeline
+    const segment = newSegment(previous.segment, groups, copied, recordBytes, nextBytes)
     segments.add(segment)
     this.#filling = this.#newRound(segment)
     return segment.startBytes - copied.length
@@ -211,7 +278,16 @@ export class SegmentWriter {
 
   #newRound(segment: Segment): Round {
     const bytes = this.#spares.pop() ?? new Uint8Array(ROUND_BYTES_MIN)
-    return { segment, start: segment.end, bytes, length: 0, lastTicket: 0, isHeld: false }
+    const start = segment.end
+    return { segment, start, bytes, length: 0, lastTicket: 0, isHeld: false, isAtomic: false }
+  }
+
+  /** Later records belong to another round. */
+  #seal(): void {
+    const round = this.#filling
+    if (round.length === 0) return
+    this.#sealed.push(round)
+    this.#filling = this.#newRound(round.segment)
   }
 
   #startRound(): void {
@@ -255,7 +331,8 @@ export class SegmentWriter {
       if (error !== null || this.#options.durability === 'os' || file.syncsWrites) ended(error)
       else file.sync(ended)
     }
-    file.write(round.bytes, round.length, round.start, written, true)
+    if (round.isAtomic) writeHeadLast(file, round, written)
+    else file.write(round.bytes, round.length, round.start, written, true)
     if (segment.scrub?.add(round.bytes, round.length, round.start) === false) {
       segment.scrub = undefined
     }
@@ -295,6 +372,12 @@ export class SegmentWriter {
   #wake(): void {
     if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake()
   }
+}
+
+function writeHeadLast(file: LogFile, { bytes, length, start }: Round, done: Done): void {
+  const synced: Done = error => (error ? done(error) : file.write(bytes, HEAD_BYTES, start, done))
+  const written: Done = error => (error || file.syncsWrites ? synced(error) : file.sync(synced))
+  file.write(bytes.subarray(HEAD_BYTES), length - HEAD_BYTES, start + HEAD_BYTES, written)
 }
 
 function growRound(round: Round, bytesMin: number): void {

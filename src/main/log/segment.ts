@@ -11,16 +11,6 @@ import {
 import type { LogFile } from './log-files.ts'
 import type { Scrub } from './spare-segments.ts'
 
-/** The first segment is small, since many logs stay small. */
-const FIRST_SEGMENT_BYTES = 1048576
-/**
- * With 'os', records wait at the end of a segment until all of it is synced. Few large segments
- * cost less of that: rows were loaded a fifth faster than with 8 MiB.
- */
-const SEGMENT_BYTES_MAX = { fsync: 8388608, os: 67108864 }
-/** Smaller ones would cost more for their creation than for their records. */
-const SMALL_SEGMENT_BYTES = 65536
-
 export class Segment {
   readonly sequence: number
   /** Size of its file; the records and zeros fill it. */
@@ -49,6 +39,11 @@ export class Segment {
     this.sizeBytes = sizeBytes
   }
 
+  /** Bytes behind its records. */
+  get roomBytes(): number {
+    return this.sizeBytes - this.end
+  }
+
   /** The mean size of its rounds; Infinity before the first. */
   get roundBytes(): number {
     return this.rounds === 0 ? Infinity : (this.end - this.syncedEnd) / this.rounds
@@ -59,35 +54,24 @@ export class Segment {
   }
 }
 
-/** The greatest size of ordinary segments. Only whole ones can be removed, so they are small. */
-export function segmentBytesFor(logBytesMax: number, durability: 'fsync' | 'os'): number {
-  const quarter = Math.floor(logBytesMax / 32) * 8
-  return Math.min(SEGMENT_BYTES_MAX[durability], Math.max(SMALL_SEGMENT_BYTES, quarter))
-}
-
-/** Segments double in size up to the greatest one. */
-export function nextSegmentBytes(previous: Segment | undefined, segmentBytesMax: number): number {
-  return Math.min(segmentBytesMax, 2 * (previous?.sizeBytes ?? FIRST_SEGMENT_BYTES / 2))
-}
-
 /**
  * A segment that has no file yet.
  * @param previous undefined in a new log
  * @param groups their state after all records before the segment
  * @param copied records of entries, which follow the header
  * @param recordBytes of the next record: the segment has room for it, however large
+ * @param usualBytes its size, unless it needs more
  */
 export function newSegment(
   previous: Segment | undefined,
   groups: readonly LogGroupState[],
   copied: Uint8Array,
   recordBytes: number,
-  segmentBytesMax: number,
+  usualBytes: number,
 ): Segment {
   const sequence = (previous?.sequence ?? 0) + 1
   const headerBytes = segmentHeaderBytes(groups)
   const startBytes = headerBytes + copied.length
-  const usualBytes = nextSegmentBytes(previous, segmentBytesMax)
   // At least half is for records, since the configurations in a header may take many MiB.
   const fileBytesMin = Math.max(usualBytes, startBytes + Math.max(startBytes, recordBytes))
   const previousEnd = previous?.end ?? 0

@@ -18,7 +18,7 @@ import { LOG_RECORD_HEADER_BYTES, nextTypeWord, TYPE_WORD_AT } from '../../codec
 import { segmentName } from '../../codec/log/segment-header.ts'
 import type { LogFile, LogFiles } from './log-files.ts'
 
-const SUFFIX = '.spare'
+export const SPARE_SUFFIX = '.spare'
 /** A flush frees several segments at once. Spares may take this part of `logBytesMax`. */
 const SPARE_SHARE = 1 / 16
 const SPARES_MAX = 8
@@ -77,7 +77,6 @@ export class SpareSegments {
   readonly #sizeBytes: number
   readonly #countMax: number
   readonly #spares: Spare[] = []
-  #mayHaveFiles = true
 
   /** @param sizeBytes of the files that are kept: that of ordinary segments */
   constructor(files: LogFiles, sizeBytes: number, logBytesMax: number) {
@@ -96,8 +95,7 @@ export class SpareSegments {
   spareOf({ sequence, sizeBytes, scrub }: Removed): Spare | undefined {
     const isWanted = this.suits(sizeBytes) && this.#spares.length < this.#countMax
     if (!isWanted || scrub === undefined) return undefined
-    this.#mayHaveFiles = true
-    return { name: segmentName(sequence) + SUFFIX, ranges: scrub.ranges }
+    return { name: segmentName(sequence) + SPARE_SUFFIX, ranges: scrub.ranges }
   }
 
   /** The file has its name as a spare, durably. */
@@ -126,12 +124,15 @@ export class SpareSegments {
     await this.#files.remove(name).catch(() => undefined)
   }
 
+  /** Removes the spares that wait to be taken. Never rejects. */
+  async drop(): Promise<void> {
+    for (const { name } of this.#spares.splice(0)) await this.#discard(name)
+  }
+
   /** Removes all spares, also those that an earlier process has left. Never rejects. */
   async clear(): Promise<void> {
-    if (!this.#mayHaveFiles || this.#files.zeroRanges === undefined) return
-    this.#mayHaveFiles = false
     this.#spares.length = 0
     const names = await this.#files.list().catch(() => [])
-    for (const name of names) if (name.endsWith(SUFFIX)) await this.#discard(name)
+    for (const name of names) if (name.endsWith(SPARE_SUFFIX)) await this.#discard(name)
   }
 }

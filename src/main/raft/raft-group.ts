@@ -23,6 +23,7 @@ import { leasedCommit, requestRead } from './read-index.ts'
 import type { ReadCounts } from './reads.ts'
 import { type Ready, ReadyMaker } from './ready.ts'
 import { applyChange } from './reconfiguration.ts'
+import { sendTimeoutNow } from './replication.ts'
 import { type StepResult, step, stepProposal, tick } from './step.ts'
 
 export interface RaftStatus {
@@ -175,6 +176,14 @@ export class RaftGroup {
   transferLeadership(target: number): void {
     const { term } = this.#raft
     this.step(message('transferLeader', this.#raft.id, { from: target, term }))
+  }
+
+  /**
+   * Tells `target` to campaign at once, without the entries that it lacks. If it wins, they were
+   * never committed. Only a leader may call this.
+   */
+  abdicate(target: number): void {
+    sendTimeoutNow(this.#raft, target)
   }
 
   /** The commit index, if this member leads with a lease. @param nowMs as of readIndex() */

@@ -47,6 +47,7 @@ export type GroupNode = Pick<
   | 'propose'
   | 'runTurn'
   | 'isFull'
+  | 'isQuorumFull'
   | 'isAlone'
   | 'isOnlyVoter'
   | 'readIndex'
@@ -147,7 +148,8 @@ export class Replica implements GroupOwner, ShardOwner {
   }
 
   onLostRows(): void {
-    this.#rebuild('this node does not lead any more')
+    const isFull = this.#role === 'leader' && this.node.isFull
+    this.#rebuild(isFull ? 'the disk of the log is full' : 'this node does not lead any more')
   }
 
   onTruncated(index: number): void {

@@ -351,6 +351,9 @@ export class Commit {
       const reason = 'the disk of the log is full, or the process lacks descriptors or memory'
       return overloaded(number, reason, DISK_FULL_RETRY_AFTER_MS)
     }
+    if (owner.node.isQuorumFull(number)) {
+      return overloaded(number, 'the disks of too many voters are full', DISK_FULL_RETRY_AFTER_MS)
+    }
     const { unacknowledgedBytes, waitingCount, throttle } = acknowledgements
     const bytes = this.#askedBytes + unacknowledgedBytes
     if (bytes >= WAITING_BYTES_MAX) {

@@ -2,10 +2,13 @@
  * The table files on the local disk, and how many bytes they take. The newest tables are written
  * through if they fit; others come by ranges as reads miss them. When the files exceed bytesMax,
  * the least recently used ones go: the bucket has the same bytes.
+ *
+ * The log comes first. When it finds the disk full, the cache shrinks, and grows again only into
+ * space that is free. No error of the disk leaves this file.
  */
 import { open, readdir, rm, stat } from 'node:fs/promises'
-import { join, relative, sep } from 'node:path'
-import { whenMissing } from '../../shared/files/when-missing.ts'
+import { join } from 'node:path'
+import { freeBytesAt } from '../../shared/system/free-space.ts'
 import type { Logger } from '../base/logger.ts'
 
 /** Unit of `stat().blocks`. A file with holes takes less than its size. */
@@ -20,6 +23,9 @@ const FAVOURED_SHARE: number = 3 / 4
 
 /** Tables that are being written may take this part of the cache. */
 const RESERVED_SHARE: number = 1 / 2
+
+/** A full disk makes the cache free so many times the space that the log has asked for. */
+const YIELDED_FILES = 2
 
 interface CachedFile {
   sizeBytes: number
@@ -48,21 +54,44 @@ export class LocalCache {
   readonly #removals = new Set<Promise<void>>()
   /** Room for tables that are being written. */
   #reservedBytes = 0
+  /** `bytesMax`, or less after the disk was full. */
+  #limitBytes: number
+  /** The space that the cache leaves free when it grows again. */
+  #yieldedBytes = 0
   sizeBytes = 0
   evictions = 0
 
   constructor(options: LocalCacheOptions) {
     this.#options = options
+    this.#limitBytes = options.bytesMax
     this.#clock = new Clock(options.takeUsed)
   }
 
   /** Takes over the tables of an earlier instance, and removes half-written files. */
-  async load(): Promise<void> {
-    for (const path of await filesBelow(this.#options.directory)) {
-      const name = relative(this.#options.directory, path).replaceAll(sep, '/')
-      if (!name.endsWith(TABLE_SUFFIX)) await rm(path, { force: true })
-      else this.added(name, (await stat(path)).blocks * STAT_BLOCK_BYTES)
+  load(): Promise<void> {
+    return this.#loadFolder('')
+  }
+
+  /** @param folder ends with a slash, or is empty */
+  async #loadFolder(folder: string): Promise<void> {
+    const { directory } = this.#options
+    const listing = readdir(join(directory, folder), { withFileTypes: true })
+    const entries = await listing.catch(error => this.#skip(folder, error))
+    for (const entry of entries ?? []) {
+      const name = folder + entry.name
+      const path = join(directory, name)
+      if (entry.isDirectory()) await this.#loadFolder(`${name}/`)
+      if (!entry.isFile()) continue
+      const isTable = name.endsWith(TABLE_SUFFIX)
+      const stats = isTable ? await stat(path).catch(error => this.#skip(name, error)) : undefined
+      if (stats !== undefined) this.added(name, stats.blocks * STAT_BLOCK_BYTES)
+      else await rm(path, { force: true }).catch(error => this.#skip(name, error))
     }
+  }
+
+  #skip(file: string, err: NodeJS.ErrnoException): undefined {
+    if (err.code === 'ENOENT') return
+    this.#options.logger.warn({ err, file }, 'a part of the local cache cannot be used')
   }
 
   /** `sizeBytes` more of a file are on the disk. */
@@ -77,8 +106,8 @@ export class LocalCache {
    * @param write is told how many bytes it may write, which may be fewer than it wants
    */
   async withRoom<T>(wantedBytes: number, write: (bytesMax: number) => Promise<T>): Promise<T> {
-    const leftBytes = Math.floor(this.#options.bytesMax * RESERVED_SHARE) - this.#reservedBytes
-    const bytes = Math.min(Math.ceil(wantedBytes), leftBytes)
+    const leftBytes = Math.floor(this.#limit() * RESERVED_SHARE) - this.#reservedBytes
+    const bytes = Math.max(0, Math.min(Math.ceil(wantedBytes), leftBytes))
     this.#reservedBytes += bytes
     try {
       this.#makeRoom('')
@@ -88,9 +117,29 @@ export class LocalCache {
     }
   }
 
+  /** The disk has no room for a file of the log, which has `sizeBytes`. */
+  yieldSpace(sizeBytes: number): void {
+    this.#yieldedBytes = YIELDED_FILES * sizeBytes
+    this.#limitBytes = Math.max(0, this.sizeBytes - this.#yieldedBytes)
+    this.#makeRoom('')
+  }
+
+  /** Raises a lowered limit as far as the disk has space again. */
+  #limit(): number {
+    const { bytesMax, directory } = this.#options
+    if (this.#limitBytes === bytesMax) return bytesMax
+    const freeBytes = freeBytesAt(directory) ?? Number.POSITIVE_INFINITY
+    const fittingBytes = this.sizeBytes + freeBytes - this.#yieldedBytes
+    this.#limitBytes = Math.min(bytesMax, Math.max(this.#limitBytes, fittingBytes))
+    return this.#limitBytes
+  }
+
   /** @param name of the file that goes last */
   #makeRoom(name: string): void {
-    while (this.sizeBytes + this.#reservedBytes > this.#options.bytesMax) {
+    const isOver = (): boolean =>
+      this.#files.size > 0 && this.sizeBytes + this.#reservedBytes > this.#limitBytes
+    if (name !== '' && isOver()) this.#limit()
+    while (isOver()) {
       // A file that is too large by itself goes too.
       const evicted = this.#clock.evict(name, this.#firstToGo()) ?? name
       this.#clock.remove(evicted)
@@ -123,11 +172,11 @@ export class LocalCache {
   }
 
   #firstToGo(): ((name: string) => boolean) | undefined {
-    const { isFavoured, bytesMax } = this.#options
+    const { isFavoured } = this.#options
     if (isFavoured === undefined) return undefined
     let favouredBytes = 0
     for (const [name, file] of this.#files) if (isFavoured(name)) favouredBytes += file.sizeBytes
-    const areTooMany = favouredBytes > bytesMax * FAVOURED_SHARE
+    const areTooMany = favouredBytes > this.#limitBytes * FAVOURED_SHARE
     return name => isFavoured(name) === areTooMany
   }
 
@@ -170,12 +219,6 @@ async function removeFile(path: string): Promise<void> {
   } finally {
     await file?.close()
   }
-}
-
-async function filesBelow(directory: string): Promise<string[]> {
-  const listing = readdir(directory, { recursive: true, withFileTypes: true })
-  const entries = await listing.catch(whenMissing([]))
-  return entries.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
 }
 
 /** Chooses what leaves a full cache, by CLOCK (Corbató, 1968): recently used items stay. */

@@ -16,6 +16,7 @@ export interface ShardOwner {
   /** The log of all shards (replication/raft-node.ts). */
   readonly node: {
     readonly isFull: boolean
+    isQuorumFull(shard: number): boolean
     propose(shard: number, kind: number, payload: Uint8Array): number
     runTurn(): void
   }

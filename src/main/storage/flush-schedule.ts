@@ -1,8 +1,8 @@
 /**
  * Starts the flushes that no caller has asked for:
  *  - of shards whose oldest unflushed row, or whose last flush, is one flush interval old;
- *  - of shards that hold the oldest part of the log when it is too long. Another node may lead
- *    them.
+ *  - of shards that hold the oldest part of the log when it is too long, or its disk is full.
+ *    Another node may lead them.
  */
 import { clock } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
@@ -22,7 +22,7 @@ export interface FlushScheduleOptions {
   /** Asks the node that leads the shard to flush it. */
   flushElsewhere: (shard: number) => Promise<unknown>
   shards: number
-  log: Pick<DiskLog, 'sizeBytes' | 'shorten'>
+  log: Pick<DiskLog, 'sizeBytes' | 'shorten' | 'isFull' | 'onDiskFull'>
   flushIntervalMs: number
   logBytesMax: number
   onFailure: (error: unknown) => void
@@ -50,6 +50,7 @@ export class FlushSchedule {
 
   start(): void {
     this.#loop.start()
+    this.#options.log.onDiskFull(() => this.#loop.wake())
   }
 
   close(): void {
@@ -63,7 +64,7 @@ export class FlushSchedule {
       const candidate = candidateOf(shard)
       if (candidate !== undefined && this.#isDue(candidate)) this.#flush(shard)
     }
-    if (log.sizeBytes <= logBytesMax) return
+    if (log.sizeBytes <= logBytesMax && !log.isFull) return
     for (const shard of log.shorten()) this.#flush(shard)
   }
 

@@ -4,7 +4,8 @@
  * not come from the block cache. A file may be missing or have holes: then it throws ColdRead, and
  * main has the block fetched.
  */
-import { closeSync, existsSync, openSync } from 'node:fs'
+
+import { existsSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCorruption } from '../../codec/errors.ts'
 import { WORK_INPUT } from '../../codec/hash.ts'
@@ -15,6 +16,7 @@ import { borrowStoredBlock } from '../../codec/table/table-reader.ts'
 import { readFully } from '../files/read-fully.ts'
 import type { BlockCache } from './block-cache.ts'
 import { blockId, type Carried } from './carried.ts'
+import { closeCached } from './close-cached.ts'
 import { ColdRead } from './cold-read.ts'
 import { FRAME_BYTES } from './frames.ts'
 import { readMemory } from './table-forms.ts'
@@ -184,7 +186,7 @@ export class TableFiles implements BlockSource {
   }
 
   giveBack(file: OpenFile): void {
-    if (--file.users === 0) closeSync(file.fd)
+    if (--file.users === 0) closeCached(file.fd)
   }
 
   /** For a file that was deleted. */

@@ -1,21 +1,14 @@
 /**
  * Files of the local cache: copies of tables in the bucket, whole or in part. They may be missing
- * or damaged at any time. So they are not synced, and a failed write, say on a full disk, is no
- * error.
+ * or damaged at any time. So they are not synced, a failed write is no error, and a failed read
+ * is a miss.
  */
 import { randomUUID } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  fstatSync,
-  ftruncateSync,
-  mkdirSync,
-  openSync,
-  writeSync,
-} from 'node:fs'
+import { constants, fstatSync, ftruncateSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { renameOverOpen } from '../../shared/system/disk.ts'
+import { closeCached } from '../../shared/tables/close-cached.ts'
 
 export type TableCache = Pick<CacheFiles, 'write' | 'writeRange'>
 
@@ -64,7 +57,7 @@ export class CacheFiles {
     } catch {
       return false
     } finally {
-      if (file !== undefined) closeSync(file)
+      if (file !== undefined) closeCached(file)
     }
   }
 }

@@ -4,7 +4,7 @@
  * bucket, by ranged gets, and is written to the file. Bytes that fail their check are fetched once
  * more.
  */
-import { closeSync, fstatSync } from 'node:fs'
+import { fstatSync } from 'node:fs'
 import { join } from 'node:path'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
@@ -13,6 +13,7 @@ import type { FileRange, OpenedTable } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 import { readFully } from '../../shared/files/read-fully.ts'
+import { closeCached } from '../../shared/tables/close-cached.ts'
 import { readMemory, seemsPacked, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached, type TableCache } from './cache-files.ts'
@@ -94,7 +95,7 @@ export async function fetchBlocks(
   return new Uint8Array(bytes.subarray(at, at + length))
 }
 
-/** Undefined when the file is missing, has holes there, or is damaged. */
+/** Undefined when the file is missing, has holes there, is damaged or cannot be read. */
 function readLocal(
   path: string,
   table: TableDescription,
@@ -110,11 +111,11 @@ function readLocal(
       return bytes.subarray(0, readFully(file, bytes, offset))
     }
     return readMemory({ sizeBytes: table.sizeBytes, read }, table, tableKey(table), isPaged)
-  } catch (error) {
-    if (isCorruption(error)) return undefined
-    throw error
+  } catch {
+    // An error that is not the disk's comes again with the bucket's bytes.
+    return undefined
   } finally {
-    closeSync(file)
+    closeCached(file)
   }
 }
 

@@ -4,7 +4,7 @@
  * fetched from the bucket, at most twice; then it is a CORRUPTION that names file, block and
  * offset.
  */
-import { closeSync } from 'node:fs'
+
 import { join } from 'node:path'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
@@ -14,6 +14,7 @@ import type { CopiedBlock } from '../../codec/table/table-builder.ts'
 import { BLOCK_COMPRESSION, BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
 import { readFully } from '../../shared/files/read-fully.ts'
+import { closeCached } from '../../shared/tables/close-cached.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached } from './cache-files.ts'
 import { type FetchContext, getRange, readMemoryOf } from './table-fetch.ts'
@@ -127,7 +128,7 @@ class Pieces {
   }
 
   close(): void {
-    if (this.#file !== undefined) closeSync(this.#file)
+    if (this.#file !== undefined) closeCached(this.#file)
   }
 
   #decode(number: number): Block {

@@ -64,6 +64,7 @@ export class ReplicaFixture {
       },
       cut: (_: number, index: number) => covered.push(index),
       resume: () => {},
+      isQuorumFull: () => false,
       lastIndex: () => (entries.at(-1)?.index ?? this.cutIndex) + this.proposed.length,
       isAlone: () => !this.hasOthers,
       isOnlyVoter: () => !this.hasOthers,

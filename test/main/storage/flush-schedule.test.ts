@@ -29,7 +29,11 @@ class Candidate implements FlushCandidate {
 
 class Fixture {
   now = 0
-  readonly log = { sizeBytes: 0, holding: [] as number[], shorten: () => this.log.holding }
+  readonly log = {
+    ...{ sizeBytes: 0, isFull: false, holding: [] as number[] },
+    shorten: (): number[] => this.log.holding,
+    onDiskFull: () => {},
+  }
   readonly flushedElsewhere: number[] = []
   readonly candidates = [new Candidate(), new Candidate()]
   readonly failures: unknown[] = []
