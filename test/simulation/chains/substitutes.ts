@@ -5,6 +5,7 @@
 import crypto from 'node:crypto'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
+import os from 'node:os'
 import { formatUuid, stampVersion4 } from '../../../src/codec/uuid.ts'
 import { DiskLog, type DiskLogOptions } from '../../../src/main/log/disk-log.ts'
 import { SpareThread } from '../../../src/main/log/spare-thread.ts'
@@ -65,6 +66,8 @@ export function installSubstitutes(options: SubstituteOptions): () => void {
  setImmediate(() => done(null))
 },
   })
+  // Its length is part of the size of node.json.
+  replace(os, { hostname: () => 'simulated' })
   replace(IoPool.prototype, {
     run: (task: IoTask) => surroundings().io.run(task),
     close: () => surroundings().io.close(),

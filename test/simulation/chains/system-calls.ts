@@ -8,12 +8,12 @@ export const MOUNT_POINT = '/simulated'
 /** Far above the descriptors of real files. */
 export const FIRST_DESCRIPTOR = 1_000_000
 
-const { O_CREAT, O_EXCL, O_TRUNC, O_DSYNC } = constants
+const { O_APPEND, O_CREAT, O_EXCL, O_TRUNC, O_DSYNC } = constants
 const FLAGS: Record<string, number> = {
   r: 0,
   w: O_CREAT | O_TRUNC,
   wx: O_CREAT | O_EXCL,
-  a: O_CREAT,
+  a: O_CREAT | O_APPEND,
 }
 
 interface OpenFile {
@@ -79,8 +79,10 @@ export class SystemCalls {
   }
 
   write(fd: number, bytes: Uint8Array, at: number, length: number, position: number): number {
-    const inode = asFile(this.#file(fd).entry)
-    return this.#volume.write(inode, bytes.subarray(at, at + length), position)
+    const { entry, flags } = this.#file(fd)
+    const inode = asFile(entry)
+    const start = flags & O_APPEND ? inode.cached.length : position
+    return this.#volume.write(inode, bytes.subarray(at, at + length), start)
   }
 
   fsync(fd: number): void {

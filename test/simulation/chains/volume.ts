@@ -56,6 +56,9 @@ export class Volume {
 
   constructor(pageBytes: number) {
     this.pageBytes = pageBytes
+    // A start would sync the parent of an empty mount point, which is on the real disk.
+    this.makeDirectory('lost+found')
+    this.#root.sync()
   }
 
   get usedBytes(): number {
