@@ -2,8 +2,8 @@
  * A connection whose client has not proved yet who it is, by TLS or by a login.
  *
  * Invariants
- *  1. It is closed when its time is over, whatever it does meanwhile. Only its wait in the
- *     broker's queue of handshakes does not count.
+ *  1. It is closed when its time is over, whatever it does meanwhile. Its wait in the broker's queues
+ *     does not count, and has a limit of its own.
  *  2. It is read one frame at a time, into memory that no client with a login could wait for.
  *  3. It is reported as failed at most once.
  */
@@ -11,6 +11,9 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { clock, type Timer } from 'waymark/internal'
 
+/** A client has so long for TLS and its login together, also if its process opens thousands. */
+export const LOGIN_MS = 30_000
+export const QUEUED_MS_MAX = 60_000
 export const FRAME_BYTES_MAX = 64 * 1024
 const SIZE_BYTES = 4
 /** All connections abort with this error: a new one for each would cost a stack trace. */
@@ -44,6 +47,7 @@ export class Stranger {
   waitsSince: number | undefined = clock.monotonicMs()
   /** Called when its TLS handshake has succeeded. */
   onSecured: (() => void) | undefined
+  #isAdmitted = false
   #socket: Socket
   readonly #ended = new AbortController()
   readonly #timeoutMs: number
@@ -76,7 +80,11 @@ export class Stranger {
   async whileQueued(queued: Promise<void>): Promise<void> {
     const leftMs = Math.max(1, this.#endsAt - clock.monotonicMs())
     clock.clear(this.#deadline)
+    const message = `the client has waited ${QUEUED_MS_MAX} ms for its turn to authenticate`
+    const giveUp = (): void => this.refuse(new LoginError('crowded', message))
+    if (!this.signal.aborted) this.#deadline = clock.setTimeout(giveUp, QUEUED_MS_MAX)
     await queued
+    clock.clear(this.#deadline)
     this.signal.throwIfAborted()
     this.waitsSince = clock.monotonicMs()
     this.#deadline = this.#endAfter(leftMs)
@@ -100,6 +108,10 @@ export class Stranger {
   /** Aborts when the connection is closed. */
   get signal(): AbortSignal {
     return this.#ended.signal
+  }
+
+  get isAdmitted(): boolean {
+    return this.#isAdmitted
   }
 
   get isClosed(): boolean {
@@ -161,6 +173,7 @@ export class Stranger {
 
   /** Ends the time limit: the socket is a Connection's from now on. */
   admit(): Socket {
+    this.#isAdmitted = true
     clock.clear(this.#deadline)
     return this.#socket
   }

@@ -1,18 +1,20 @@
 /**
  * Goal: before its login a connection costs bounded memory and time, and learns nothing.
- * Method: raw connections that send too much, too little, or the wrong thing. One case waits for the
- * broker's real ten seconds.
+ * Method: raw connections that send too much, too little, or the wrong thing. stalled.test.ts has
+ * the crowds.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { type ApiName, Broker } from '../../src/index.ts'
+import { LOGIN_MS } from '../../src/network/stranger.ts'
 import { APIS } from '../../src/protocol/apis.ts'
 import { TlsFront } from '../../src/security/logins/tls-front.ts'
 import { Scrape } from '../metrics/scrape.ts'
-import { frameOf, type Peer, withSizes } from '../network/peer.ts'
+import { frameOf, withSizes } from '../network/peer.ts'
 import { until, WireClient } from '../support/wire-client.ts'
 import { CERTIFICATES } from './certificates.ts'
+import { stopTime } from './stopped-time.ts'
 import {
   expectEnd,
   expectOpen,
@@ -27,10 +29,8 @@ import {
 } from './support.ts'
 
 const KIB = 1024
-/** The broker has one for each MiB of its memory. */
-const STRANGERS_MAX = 64
 const listeners = [{ sasl: MECHANISMS }, { tls: CERTIFICATES.broker }]
-const options = { listeners, users: USERS, memoryBytesMax: STRANGERS_MAX * KIB * KIB }
+const options = { listeners, users: USERS, memoryBytesMax: 64 * KIB * KIB }
 const broker = await Broker.start({ ...options, topics: { secret: {} } })
 after(() => broker.close())
 const { address } = broker
@@ -125,31 +125,22 @@ test('a TLS handshake cannot grow without end', async () => {
   assert.deepEqual(await failures(), { tls: 2 })
 })
 
-test('strangers have a limit, take nothing from the budgets, and lock nobody out', async t => {
+test('strangers take nothing from the budgets, and one that goes is no failure', async t => {
   const { mock } = t.mock.method(TlsFront.prototype, 'secure')
   await untilConnections(0)
-  using client = await WireClient.connect(address, { sasl: sasl() })
-  await expectOpen(client)
   const failures = await watchFailures(broker)
-  const peers: Peer[] = []
-  for (let i = 0; i < STRANGERS_MAX + 10; i++) {
-    const isTls = i % 2 === 0
-    peers.push(await peerOf(isTls ? broker.addressOf('SSL') : address))
-    const half = withSizes(frameOf(0, 1, 64 * KIB)).subarray(0, 32 * KIB)
-    peers[i].socket.write(isTls ? FIRST_RECORD : half)
-    if (isTls) await until('its handshake begins', () => mock.callCount() > i / 2)
-    if (i < STRANGERS_MAX) await untilConnections(i + 2)
-    else await peers[i - STRANGERS_MAX].closed()
-  }
-  const scrape = await untilConnections(STRANGERS_MAX + 1)
+  const peers = await Promise.all([address, broker.addressOf('SSL')].map(peerOf))
+  await handshake(peers[0], 'PLAIN')
+  peers[0].socket.write(withSizes(frameOf(0, 1, 64 * KIB)).subarray(0, 32 * KIB))
+  peers[1].socket.write(FIRST_RECORD)
+  await until('the handshake begins', () => mock.callCount() > 0)
+  await expectServed(address, { sasl: sasl() })
+  const scrape = await untilConnections(2)
   for (const share of ['produce', 'requests'])
     assert.equal(scrape.sum('memory_bytes', { share }), 0)
-  await expectServed(address, { sasl: sasl() })
-  await expectOpen(client)
-  assert.deepEqual(await failures(), { crowded: 11 })
   for (const peer of peers) peer[Symbol.dispose]()
-  await untilConnections(1)
-  assert.deepEqual(await failures(), { crowded: 11 }, 'a client that goes is no failure')
+  await untilConnections(0)
+  assert.deepEqual(await failures(), {})
 })
 
 test('at connectionsMax a stranger makes room, and a client does not', async () => {
@@ -184,7 +175,9 @@ test('close() ends the strangers', async () => {
   await Promise.all(peers.map(peer => peer.closed()))
 })
 
-test('the time ends for the silent and the slow, and not for a client', async () => {
+test('the time ends for the silent and the slow, and not for a client', async t => {
+  await untilConnections(0)
+  const time = stopTime(t)
   using client = await WireClient.connect(address, { sasl: sasl() })
   using secure = await WireClient.connect(broker.addressOf('SSL'), { caFile: CERTIFICATES.caFile })
   const failures = await watchFailures(broker)
@@ -194,11 +187,13 @@ test('the time ends for the silent and the slow, and not for a client', async ()
   await handshake(halfway, 'SCRAM-SHA-256')
   slow.socket.write(Buffer.from('0000ffff', 'hex'))
   slowTls.socket.write(HALF_HELLO)
-  const dripping = setInterval(() => {
-    for (const { socket } of [slow, slowTls]) socket.write('x')
-  }, 100)
+  await untilConnections(2 + peers.length)
+  time.advance(LOGIN_MS - 1)
+  for (const { socket } of [slow, slowTls]) socket.write('x')
+  await expectOpen(client)
+  assert.deepEqual(await failures(), {})
+  time.advance(1)
   await Promise.all(peers.map(peer => peer.closed()))
-  clearInterval(dripping)
   assert.deepEqual(await failures(), { timeout: peers.length })
   await Promise.all([client, secure].map(expectOpen))
 })

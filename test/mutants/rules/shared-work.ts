@@ -39,7 +39,7 @@ export const SHARED_WORK_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a TLS connection is queued only with a whole record',
-    file: 'broker/src/network/client-hello.ts',
+    file: 'broker/src/network/first-bytes.ts',
     find: 'isPartial(this.#bytes)',
     replacement: 'this.#bytes.length === 0',
     test: ['broker/test/logins/stalled.test.ts', 'a part of a hello'],
@@ -50,13 +50,6 @@ export const SHARED_WORK_MUTANTS: readonly Mutant[] = [
     find: 'wasIdle || ',
     replacement: '',
     test: ['broker/test/logins/stalled.test.ts', 'clients that fall silent'],
-  },
-  {
-    rule: 'a handshake displaces no client that is only slow',
-    file: 'broker/src/network/handshakes.ts',
-    find: '2 * this.#longestMs',
-    replacement: '0',
-    test: ['broker/test/logins/stalled.test.ts', 'more far clients than logins'],
   },
   {
     rule: 'a session tells a new log start offset',

@@ -33,7 +33,7 @@ export async function logIn(
   settings: SaslSettings,
   serve: (frame: Buffer, login: Step) => Promise<Answer>,
 ): Promise<LoggedIn> {
-  // A client that has failed, or waits for the issuer, must not keep a place that others need.
+  // At `connectionsMax`, a client that has failed or waits for the issuer makes room for others.
   const dialog = new SaslDialog(settings, {
     signal: stranger.signal,
     isClosed: () => stranger.isClosed,
