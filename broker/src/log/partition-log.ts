@@ -30,7 +30,13 @@ import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { PendingContext } from './pending/context.ts'
 import { enter, PENDING_BATCH_BYTES_MAX, PendingLog } from './pending/pending-log.ts'
 import { type Marker, markerBatch } from './producers/markers.ts'
-import { applyBatch, checkMarker, checkSequence, type Producer } from './producers/producers.ts'
+import {
+  applyBatch,
+  checkMarker,
+  checkSequence,
+  HeldBackError,
+  type Producer,
+} from './producers/producers.ts'
 import { type Admission, Admissions, type Claim, checkAdmission } from './state/admission.ts'
 import { BatchLine } from './state/batch-line.ts'
 import type { ProducerRows } from './state/partition-producers.ts'
@@ -228,10 +234,7 @@ function check(
 ): ReturnType<typeof checkMarker> {
   if (batch.isControl) return checkMarker(producer, batch)
   const isUnknown = producer.batches.length === 0 && producer.transactions === undefined
-  if (mustBeginAtZero && isUnknown && batch.baseSequence !== 0) {
-    const message = 'the partition has not seen the earlier batches of this producer'
-    throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
-  }
+  if (mustBeginAtZero && isUnknown && batch.baseSequence !== 0) throw new HeldBackError()
   checkAdmission(producer, batch, admission)
   return checkSequence(producer, batch)
 }

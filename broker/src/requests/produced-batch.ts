@@ -49,9 +49,11 @@ export class ProducedBatch implements Entry<number> {
     const [logs, log, batch, claim] = [this.#logs, this.#log, this.#batch, this.#claim]
     const { name, topicId, configs } = this.#topic
     const { shard, partition } = log.handle
-    const mustBeginAtZero =
+    const mayOvertake =
       logs.refused.holdsBack(this.#principal, name, partition, batch) ||
       logs.newLeaders.isNew(shard, topicId)
+    const mustBeginAtZero =
+      mayOvertake && !logs.refused.hasGivenUp(this.#principal, name, partition, batch)
     if (batch.isTransactional && claim === undefined) {
       const message = 'the batch of a transaction needs a request with a transactional id'
       return Promise.reject(new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message))

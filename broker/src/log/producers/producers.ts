@@ -280,6 +280,20 @@ function lastSequenceOf({ baseSequence, offsetCount }: RecordBatch): number {
   return (baseSequence + offsetCount - 1) % SEQUENCES
 }
 
+/** Whether a sequence is later than another. 2^31 - 1 is followed by 0. */
+export function follows(sequence: number, earlier: number): boolean {
+  const distance = (sequence - earlier + SEQUENCES) % SEQUENCES
+  return distance > 0 && distance < SEQUENCES / 2
+}
+
+/** Makes a producer retry a batch, because an earlier one has to come first. */
+export class HeldBackError extends KafkaError {
+  constructor() {
+    const message = 'the partition has not seen the earlier batches of this producer'
+    super(ERROR.NOT_LEADER_OR_FOLLOWER, message)
+  }
+}
+
 export function outOfOrder(sequence: number, expected: number): KafkaError {
   const message = `a producer has sent sequence ${sequence}; the next one is ${expected}`
   return new KafkaError(ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
