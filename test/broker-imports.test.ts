@@ -23,7 +23,7 @@ const HELPERS: readonly string[] = [
   'Certificates Element elementsOf fieldsOf hasSigned oidOf pemText readBytes TlsPart untimely',
   'printable promClient textOf webPage',
   'Crc32c expectTlsFeature hostName loadCrc32c lowerThreadPriority onReloadSignal',
-  'checkProxy connectThrough ConnectTimer tellsWriteProgress',
+  'checkProxy connectThrough ConnectTimer watchAttempts tellsWriteProgress',
   // It reads only the public `electionTimeoutMs` of a store or of options.
   'networkLimitMs',
   // The broker's defaults, which `waymark bench` needs too. They only fill in public options.

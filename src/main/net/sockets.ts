@@ -15,6 +15,7 @@ import {
 import { promisify } from 'node:util'
 import { invalidRequest } from '../../codec/errors.ts'
 import type { DialOptions } from '../../shared/system/connect-timer.ts'
+import { watchAttempts } from '../../shared/system/silent-addresses.ts'
 import { expectTlsFeature } from '../../shared/system/tls.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import type { Refused } from './handshake.ts'
@@ -112,7 +113,7 @@ export class Sockets {
     const target = { ...options, host, port }
     const [outer, inner] = [this.#layers.at(0), this.#layers.at(1)]
     let socket = outer ? connectTls({ ...outer.client, ...target }) : connectPlain(target)
-    socket.setNoDelay(true)
+    watchAttempts(socket.setNoDelay(true), host)
     if (inner !== undefined) socket = connectTls({ ...inner.client, socket })
     socket.once(outer ? 'secureConnect' : 'connect', onReady)
     this.#dialled.add(socket)

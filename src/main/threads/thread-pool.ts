@@ -16,6 +16,7 @@
 import { setEnvironmentData, type Transferable, type Worker } from 'node:worker_threads'
 import { Piscina, queueOptionsSymbol, type TaskQueue } from 'piscina'
 import { clock, type Timer } from '../../shared/clock.ts'
+import { SILENT_NOTES, SILENT_NOTES_KEY } from '../../shared/system/silent-addresses.ts'
 import { pollUntil } from '../base/waits.ts'
 import { threadOptions } from './thread-options.ts'
 
@@ -109,11 +110,13 @@ export class ThreadPool<Task extends object, Answer> {
     const stopWords = new Int32Array(new SharedArrayBuffer(8))
     // Piscina's workerData is the same for all threads.
     setEnvironmentData('waymark.stopWords', stopWords)
+    setEnvironmentData(SILENT_NOTES_KEY, SILENT_NOTES)
     try {
       // Piscina starts a thread for a task that its load balancer refuses.
       void this.#piscina.run({})
     } finally {
       setEnvironmentData('waymark.stopWords', undefined as never)
+      setEnvironmentData(SILENT_NOTES_KEY, undefined as never)
     }
     const worker = this.#piscina.threads.find(one => !known.includes(one)) as Worker
     const thread = new PoolThread(worker, stopWords)

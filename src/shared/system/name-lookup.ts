@@ -13,6 +13,7 @@
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns'
 import type { LookupFunction } from 'node:net'
 import { clock } from '../clock.ts'
+import { withSilentLast } from './silent-addresses.ts'
 
 /** After this time, connections use the last known addresses. */
 const SLOW_LOOKUP_MS = 250
@@ -38,13 +39,20 @@ export class LookupError extends Error {
   }
 }
 
-/** The option `lookup` of a socket or an agent. Fails with a LookupError. */
+/**
+ * The option `lookup` of a socket or an agent. Fails with a LookupError. Pass the socket to
+ * watchAttempts() of silent-addresses.ts, so that later connections avoid a silent address.
+ */
 export const lookUp: LookupFunction = (host, options, done) => {
   const key = `${host} ${options.family ?? 0} ${options.hints ?? 0}`
   const lookup = running.get(key) ?? { host, addresses: start(key, host, options) }
   running.set(key, lookup)
   lookup.addresses.then(
-    found => (options.all ? done(null, found) : done(null, found[0].address, found[0].family)),
+    all => {
+      const found = withSilentLast(host, all)
+      if (options.all) done(null, found)
+      else done(null, found[0].address, found[0].family)
+    },
     // Each connection gets an error of its own, because the SDKs modify it.
     ({ message, code }) => done(new LookupError(host, `has failed (${message})`, code), []),
   )

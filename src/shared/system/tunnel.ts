@@ -10,6 +10,7 @@ import { isIPv6, type LookupFunction, type Socket } from 'node:net'
 import { connect, type SecureContext } from 'node:tls'
 import { ConnectLimit } from './connect-limit.ts'
 import { ConnectTimer } from './connect-timer.ts'
+import { watchAttempts } from './silent-addresses.ts'
 
 export interface TunnelOptions {
   /** The authorities that sign the proxy's certificate. Default: those of Node. */
@@ -71,6 +72,7 @@ function openTunnel(
   })
   return new Promise<Socket>((resolve, reject) => {
     asking = request(proxy.origin, { ...options, ...timer.dialOptions(lookup) })
+    asking.once('socket', socket => watchAttempts(socket, proxy.hostname))
     asking.on('error', ({ message, code }: NodeJS.ErrnoException) => {
       const failure = new Error(`the proxy ${proxy.host} cannot be reached: ${message || code}`)
       reject(Object.assign(failure, { code }))

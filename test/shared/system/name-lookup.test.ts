@@ -3,6 +3,7 @@
  * Method: a fake resolver whose lookups the test ends, and a clock that it moves.
  */
 import assert from 'node:assert/strict'
+import dns, { type LookupOptions } from 'node:dns'
 import test, { type TestContext } from 'node:test'
 import { lookUp, pendingLookupNote } from '../../../src/shared/system/name-lookup.ts'
 import { FakeResolver } from '../../support/fake-resolver.ts'
@@ -29,6 +30,17 @@ test('a hundred connections wait for one first lookup, which a timeout can name'
   await resolver.answer(OLD)
   assert.deepEqual(new Set(await Promise.all(all)), new Set([OLD]))
   assert.deepEqual([resolver.lookups, pendingLookupNote()], [1, ''])
+})
+
+test('lookups for two address families share neither a query nor a result', async t => {
+  const addresses: Record<string, string> = { 4: OLD, 6: '::1' }
+  t.mock.method(dns, 'lookup', (_host: string, { family }: LookupOptions, done: () => void) =>
+    process.nextTick(done, null, [{ address: addresses[family as number], family }]),
+  )
+  const found = [4, 6].map(
+    family => new Promise(resolve => lookUp('dual.test', { family }, (_, one) => resolve(one))),
+  )
+  assert.deepEqual(await Promise.all(found), [OLD, '::1'])
 })
 
 test('a fast lookup gives a changed address at once', async t => {

@@ -8,11 +8,11 @@ import {
 } from 'node:http'
 import { Agent as HttpsAgent, get as httpsGet } from 'node:https'
 import { createSecureContext } from 'node:tls'
-import { ConnectTimer, connectThrough } from 'waymark/internal'
+import { ConnectTimer, connectThrough, watchAttempts } from 'waymark/internal'
 import { type KeySet, keySetOf, readBearerToken } from './key-files.ts'
 import type { CheckedOAuth } from './options.ts'
 
-/** A login may wait for two fetches, and has 10 s. The name lookup does not count. */
+/** Short, because a login may wait for two fetches. The name lookup does not count. */
 const FETCH_MS = 4000
 const BYTES_MAX = 1024 * 1024
 const HEADERS = { accept: 'application/jwk-set+json, application/json', 'user-agent': 'waymark' }
@@ -49,6 +49,7 @@ export async function fetchKeySet(
   let request: ClientRequest | undefined
   try {
     request = (isSecure ? httpsGet : httpGet)(url, { agent, headers, ...dial }).on('error', giveUp)
+    request.once('socket', socket => watchAttempts(socket, new URL(url).hostname))
     const reading = once(request, 'response').then(([response]) => bodyOf(response))
     return keySetOf(await Promise.race([reading, failed]), "the issuer's response")
   } finally {

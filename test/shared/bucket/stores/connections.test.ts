@@ -1,6 +1,7 @@
 /**
  * Goal: with every kind of bucket, a slow name lookup only delays a request, an error names the
- * lookup, and no hedge or retry takes another connection of a dead pool.
+ * lookup, a silent address delays one connection, and no hedge or retry takes another connection of
+ * a dead pool.
  * Method: the real SDKs against a server on loopback, with a fake resolver and timers that the test
  * fires.
  * @slow
@@ -22,6 +23,7 @@ import type { RemoteLocation } from '../../../../src/shared/bucket/stores/store-
 import { clock } from '../../../../src/shared/clock.ts'
 import { FakeResolver } from '../../../support/fake-resolver.ts'
 import { mockClock } from '../../../support/mock-clock.ts'
+import { expectOneWait, NEEDS_SILENCE } from '../../../support/silent-address.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { until } from '../../../support/until.ts'
 
@@ -170,6 +172,16 @@ for (const [kind, open] of Object.entries(STORES)) {
     await scene.resolver.asked()
     await scene.resolver.fail('EAI_AGAIN')
     await failing
+  })
+
+  test(`${kind}: only the first connection waits for a silent address`, NEEDS_SILENCE, async t => {
+    const scene = new Scene(t)
+    const { port } = new URL(await scene.listen())
+    await expectOneWait(t, Number(port), async host => {
+      const store = open(`http://${host}:${port}`)
+      await store.get('k')
+      await Promise.all([store.get('k'), store.get('k')])
+    })
   })
 
   test(`${kind}: a hedge avoids a silent pool`, async t => {

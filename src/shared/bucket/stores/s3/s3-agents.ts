@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import { createSecureContext, type SecureContext } from 'node:tls'
 import { ConnectLimit } from '../../../system/connect-limit.ts'
 import { ConnectTimer } from '../../../system/connect-timer.ts'
+import { watchAttempts } from '../../../system/silent-addresses.ts'
 import { connectThrough } from '../../../system/tunnel.ts'
 import { trackIdleConnections } from '../../idle-connections.ts'
 import type { S3Options } from '../../s3-options.ts'
@@ -35,7 +36,7 @@ export async function agentsFor(
 
 /** Limits the time to connect. The SDK's `connectionTimeout` would count the name lookup too. */
 function connectDirectly(agent: HttpAgent, connectMs: number): void {
-  type Create = (target: { host?: string; port?: number }, done: unknown) => Socket
+  type Create = (target: { host: string; port?: number }, done: unknown) => Socket
   const create = (agent as unknown as { createConnection: Create }).createConnection.bind(agent)
   const limit = new ConnectLimit(connectMs)
   const createConnection: Create = (target, done) => {
@@ -47,6 +48,7 @@ function connectDirectly(agent: HttpAgent, connectMs: number): void {
       socket?.destroy(slowLookup ?? Object.assign(new Error(text), { code: 'ETIMEDOUT' }))
     })
     socket = create({ ...target, ...timer.dialOptions() }, done)
+    watchAttempts(socket, target.host)
     return socket.once('connect', () => timer.stop()).once('close', () => timer.stop())
   }
   Object.assign(agent, { createConnection })
