@@ -43,14 +43,15 @@ export class AdminClient {
     const context = netContext({ ...ADMIN_IDENTITY, nodeId, logger: SILENT }, handlers, sockets)
     const client = new AdminClient(addressText(options), context)
     return await new Promise((resolve, reject) => {
-      const socket = dialMember(context, ADMIN_IDENTITY.nodeId, options, (greeting, lookup) => {
+      dialMember(context, ADMIN_IDENTITY.nodeId, options, (greeting, lookup) => {
         if (lookup !== undefined) return reject(new MetastoreError('UNAVAILABLE', lookup.message))
         if ('refusal' in greeting) return reject(refused(greeting.refusal, client.#address))
         const pings = clock.setInterval(
           () => client.#connection?.tick(),
           context.limits.pingIntervalMs,
         )
-        client.#connection = new Connection(greeting.peer, socket, greeting.reader, context, () => {
+        const { peer, socket, reader } = greeting
+        client.#connection = new Connection(peer, socket, reader, context, () => {
           clock.clear(pings)
           client.#connection = undefined
         })

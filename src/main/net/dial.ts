@@ -3,9 +3,12 @@ import type { Socket } from 'node:net'
 import { ConnectTimer } from '../../shared/system/connect-timer.ts'
 import { LookupError } from '../../shared/system/name-lookup.ts'
 import type { NetContext } from './context.ts'
-import { exchangeHellos, type Greeting, type Refused } from './handshake.ts'
+import { exchangeHellos, type Greeted, type Refused } from './handshake.ts'
 import { addressText, type PeerAddress } from './options.ts'
 import { tlsRefusal } from './sockets.ts'
+
+/** A member with the socket for its frames, or the reason of a failure. */
+type Dialled = (Greeted & { readonly socket: Socket }) | Refused
 
 /**
  * Calls `settle` once: with the member, whose socket is paused then, or with the reason of the
@@ -16,19 +19,21 @@ export function dialMember(
   context: Pick<NetContext, 'sockets' | 'clock' | 'limits' | 'identity'>,
   peer: number,
   address: PeerAddress,
-  settle: (greeting: Greeting, failedLookup?: LookupError) => void,
+  settle: (greeting: Dialled, failedLookup?: LookupError) => void,
 ): Socket {
   const { sockets, clock, identity } = context
   const { handshakeTimeoutMs } = context.limits
   const place = `node ${peer} at ${addressText(address)}`
   let isReached = false
   let isSettled = false
-  const finish = (greeting: Greeting, failedLookup?: LookupError): void => {
+  const finish = (greeting: Greeted | Refused, failedLookup?: LookupError): void => {
     if (isSettled) return
     isSettled = true
     timer.stop()
-    if ('refusal' in greeting) socket.destroy()
-    settle(greeting, failedLookup)
+    if ('refusal' in greeting) {
+      socket.destroy()
+      settle(greeting, failedLookup)
+    } else settle({ ...greeting, socket })
   }
   const fail = (refusal: Refused['refusal'], why: string): void => {
     finish({ refusal: isReached ? refusal : 'unreachable', why: `${place} ${why}` })
@@ -41,17 +46,20 @@ export function dialMember(
     else fail('handshakeTimeout', `did not respond within ${handshakeTimeoutMs} ms`)
   }
   const timer = new ConnectTimer(handshakeTimeoutMs, onTimeout, clock.after.bind(clock))
-  const socket = sockets.dial(address, timer.dialOptions(), () =>
-    exchangeHellos(socket, identity, peer, finish),
-  )
-  socket.once('connect', () => {
+  const watch = (layer: Socket): Socket =>
+    layer
+      .on('error', (error: NodeJS.ErrnoException) => {
+        if (error instanceof LookupError) failLookup(error)
+        else if (isReached && sockets.isSecure) finish(tlsRefusal(error, `node ${peer}`))
+        else fail('closedEarly', `cannot be reached: ${error.message || error.code}`)
+      })
+      .once('close', () => fail('closedEarly', 'closed the connection during the handshake'))
+  const onReady = (): void => exchangeHellos(socket, identity, peer, finish)
+  /** The innermost layer so far. */
+  let socket: Socket = sockets.dial(address, timer.dialOptions(), onReady, inner => {
+    socket = watch(inner)
+  })
+  return watch(socket).once('connect', () => {
     isReached = true
   })
-  socket.on('error', (error: NodeJS.ErrnoException) => {
-    if (error instanceof LookupError) failLookup(error)
-    else if (isReached && sockets.isSecure) finish(tlsRefusal(error, `node ${peer}`))
-    else fail('closedEarly', `cannot be reached: ${error.message || error.code}`)
-  })
-  socket.once('close', () => fail('closedEarly', 'closed the connection during the handshake'))
-  return socket
 }

@@ -108,17 +108,31 @@ export class Sockets {
     return this.#layers.length > 0
   }
 
-  /** @param onReady called when frames can go through the socket */
-  dial({ host, port }: PeerAddress, options: DialOptions, onReady: () => void): Socket {
+  /**
+   * @param onReady called when frames can go through the socket, or through the inner one
+   * @param onInner gets the second layer of TLS, if there is one. It closes with the socket
+   */
+  dial(
+    { host, port }: PeerAddress,
+    options: DialOptions,
+    onReady: () => void,
+    onInner: (inner: Socket) => void,
+  ): Socket {
     const target = { ...options, host, port }
     const [outer, inner] = [this.#layers.at(0), this.#layers.at(1)]
-    let socket = outer ? connectTls({ ...outer.client, ...target }) : connectPlain(target)
+    const socket = outer ? connectTls({ ...outer.client, ...target }) : connectPlain(target)
     watchAttempts(socket.setNoDelay(true), host)
-    if (inner !== undefined) socket = connectTls({ ...inner.client, socket })
-    socket.once(outer ? 'secureConnect' : 'connect', onReady)
+    socket.once(outer ? 'secureConnect' : 'connect', () => {
+      if (inner === undefined) return onReady()
+      // Not earlier: Node replaces the socket's handle for each address, and TLS keeps the old one.
+      onInner(this.#track(connectTls({ ...inner.client, socket }).once('secureConnect', onReady)))
+    })
+    return this.#track(socket)
+  }
+
+  #track(socket: Socket): Socket {
     this.#dialled.add(socket)
-    socket.once('close', () => this.#dialled.delete(socket))
-    return socket
+    return socket.once('close', () => this.#dialled.delete(socket))
   }
 
   /** Resolves when all sockets that this node has opened are closed. */

@@ -107,6 +107,7 @@ test("a pool's thread has the notes of the threads before it", async t => {
 for (const [kind, security] of Object.entries({
   'plain TCP': {},
   certificates: { tls: tlsOf('member') },
+  'two layers of TLS': { secret: 'a secret that only this test uses', tls: tlsOf('member') },
 })) {
   test(`only the first connection to a member waits, with ${kind}`, NEEDS_SILENCE, async t => {
     const { address } = await Member.start(2, { ...security, clock: new ManualClock() })
@@ -114,7 +115,8 @@ for (const [kind, security] of Object.entries({
     await expectOneWait(t, address.port, async host => {
       const others = new Map([[2, { ...address, host }]])
       for (let i = 0; i < 2; i++) {
-        assert.ok(await askMembers({ clusterId: CLUSTER, ...security }, 1, others))
+        const refusal = await askMembers({ clusterId: CLUSTER, ...security }, 1, others)
+        assert.ok(refusal, 'the member has not responded')
       }
     })
   })

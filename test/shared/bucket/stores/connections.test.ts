@@ -180,7 +180,7 @@ for (const [kind, open] of Object.entries(STORES)) {
     await expectOneWait(t, Number(port), async host => {
       const store = open(`http://${host}:${port}`)
       await store.get('k')
-      await Promise.all([store.get('k'), store.get('k')])
+      await scene.fillPool(store)
     })
   })
 
