@@ -2,8 +2,8 @@
  * A connection whose client has not proved yet who it is, by TLS or by a login.
  *
  * Invariants
- *  1. It is closed when its time is over, whatever it does meanwhile. Its wait in the broker's queues
- *     does not count, and has a limit of its own.
+ *  1. It is closed when its time is over, whatever it does meanwhile. Its wait in the broker's
+ *     queues does not count, and has a limit of its own.
  *  2. It is read one frame at a time, into memory that no client with a login could wait for.
  *  3. It is reported as failed at most once.
  */

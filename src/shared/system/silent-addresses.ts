@@ -39,7 +39,7 @@ export function watchAttempts(socket: Socket, host: string): void {
   })
 }
 
-/** Sorts the addresses, and otherwise keeps the resolver's order. The last to be silent goes last. */
+/** Keeps the resolver's order, except for silent addresses. The last to be silent goes last. */
 export function withSilentLast(host: string, addresses: LookupAddress[]): LookupAddress[] {
   if (addresses.length < 2) return addresses
   const ranked = addresses.map(one => ({

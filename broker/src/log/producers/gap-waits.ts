@@ -1,7 +1,7 @@
 /**
  * Tells when a producer has given up the batch that its later ones wait for. Java drops a batch
  * after `delivery.timeout.ms`, and retries the next one until the broker accepts it or reports the
- * gap. Producers retry in the order of their sequences, so a retry that skips a batch ends the wait.
+ * gap. Producers retry in order, so a retry that skips a batch ends the wait.
  *
  * Invariants
  *  1. A wait ends only at a retry, never at a batch's first arrival, however late that is.
@@ -10,7 +10,7 @@
 import { clock } from 'waymark/internal'
 import { follows } from './producers.ts'
 
-/** A wait lasts at least so long, for clients that retry each request on its own, as kafkajs does. */
+/** The shortest wait, for clients that retry each request on its own, as kafkajs does. */
 export const GAP_WAIT_MS = 5000
 export const WAITS_MAX = 10_000
 const KEPT_MS = 60_000

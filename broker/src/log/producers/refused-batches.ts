@@ -11,7 +11,7 @@
  *  4. When a first batch finds no room, all batches of its principal count as behind one.
  *  5. For a minute, a batch behind one that met an outage gets no OUT_OF_ORDER_SEQUENCE_NUMBER.
  *     librdkafka would begin a new epoch, and so duplicate its unacknowledged batches in all
- *     partitions. Each refusal renews that minute. If one finds no room, it holds for all producers.
+ *     partitions. Each refusal renews that minute. Without room, it holds for all producers.
  *  6. No batch waits for one that its producer has given up (gap-waits.ts).
  */
 import { clock } from 'waymark/internal'
@@ -106,7 +106,7 @@ export class RefusedBatches {
     this.#forgetOld()
     const key = keyOf(principal, topic, index, batch)
     this.#waits.restart(key)
-    // The earlier batch may have been retried at another broker, so its note must not hide this one.
+    // The earlier batch may have been retried at another broker. Its note must not hide this one.
     const earlier = this.#noteBefore(key, batch.baseSequence)
     const sequence = earlier?.sequence ?? batch.baseSequence
     if (this.#add(key, { sequence, isByOutage: isByOutage || earlier?.isByOutage === true })) return
@@ -145,7 +145,7 @@ export class RefusedBatches {
     return note !== undefined && follows(sequence, note.sequence) ? note : undefined
   }
 
-  /** Replaces the key's note, and keeps the new one for a minute. @returns false: there is no room */
+  /** Replaces the key's note, for a minute. @returns false: there is no room */
   #add(key: string, { sequence, isByOutage }: Omit<Note, 'endsAt'>): boolean {
     this.#notes.delete(key)
     if (this.#notes.size >= NOTES_MAX) return false
