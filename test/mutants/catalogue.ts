@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
 import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
+import { BUCKET_SAFETY_MUTANTS } from './rules/bucket-safety.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
 import { CONNECTION_MUTANTS } from './rules/connections.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
@@ -39,4 +40,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...SHARED_WORK_MUTANTS,
   ...ISOLATION_MUTANTS,
   ...CONNECTION_MUTANTS,
+  ...BUCKET_SAFETY_MUTANTS,
 ]

@@ -84,6 +84,8 @@ export function readFiles(directory: string): StoredFiles {
   const files: StoredFiles = {}
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
     if (!statSync(join(directory, name), { throwIfNoEntry: false })?.isFile()) continue
+    // The reserve for a full disk has no content, and each start makes it again.
+    if (name.endsWith('.reserve')) continue
     const bytes = readFileSync(join(directory, name))
     let end = bytes.length
     while (ZEROS.equals(bytes.subarray(Math.max(0, end - ZEROS.length), end))) end -= ZEROS.length
