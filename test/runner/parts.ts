@@ -33,6 +33,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
     installs: ['ceph', 'buckets'],
     tests: /^test\/(shared\/bucket\/|store\/(cold|recovery|real-servers|s3)|simulation\/garbage)/,
   },
+  disks: {
+    subject: 'the log, a start, or another file of the dataDir',
+    installs: ['disks'],
+    tests: /^test\/(disks|main\/log)\//,
+  },
   cluster: {
     subject: 'Raft, the connections between members, or a timeout',
     installs: ['network', 'ceph', 'buckets'],
