@@ -56,7 +56,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: The node gives up its shards, or rejects writes. Free disk space in its dataDir, or lower cacheBytesMax.
+          description: The node gives up its shards, or rejects writes. It has dropped its cache and tries to flush. Check that it reaches the bucket, and else free space on the disk of its dataDir.
 
       - alert: WaymarkDiskSlow
         expr: histogram_quantile(0.99, rate(waymark_log_write_duration_seconds_bucket[5m])) > 0.1

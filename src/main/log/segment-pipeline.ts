@@ -192,27 +192,37 @@ export class SegmentPipeline {
     return this.blankBytes < neededBytes ? this.#makeNextBlank(neededBytes) : null
   }
 
+  /** @throws the error of a full disk, also when it has made a file below `neededBytes` */
   async #makeNextBlank(neededBytes: number): Promise<void> {
-    const { segments, sizes } = this.#options
+    const { files, segments, sizes } = this.#options
     const { newest } = segments
+    const blank = this.#blank
+    const freeBytes = files.freeBytes?.() ?? Number.POSITIVE_INFINITY
+    // No rows rely on such a small file, and its space may be the part that is missing.
+    if (blank && blank.sizeBytes < sizes.first && freeBytes + blank.sizeBytes >= neededBytes) {
+      this.#blank = null
+      await this.#discard(blank)
+    }
     let sizeBytes = Math.max(neededBytes, sizes.after(newest.sizeBytes))
     // The first failure lets the cache make room for a file of the usual size.
     let bytesMin = segments.count === 1 && this.#isFull ? neededBytes : sizeBytes
-    if (newest.roomBytes < sizes.reserveOf(newest.sizeBytes) / 2) {
-      bytesMin = this.#blank === null ? sizes.min : neededBytes
-    }
-    for (; ; sizeBytes = sizes.halved(sizeBytes, bytesMin)) {
+    if (sizes.isNearlyUsedUp(newest)) bytesMin = this.#blank === null ? sizes.min : neededBytes
+    for (let failure: unknown; ; sizeBytes = sizes.halved(sizeBytes, bytesMin)) {
       try {
-        return await this.#makeBlank(newest.sequence + 1, sizeBytes)
+        await this.#makeBlank(newest.sequence + 1, sizeBytes)
       } catch (error) {
         if (!isDiskFull(error) || sizeBytes <= bytesMin || this.#isStopped) throw error
+        failure = error
+        continue
       }
+      if (sizeBytes < neededBytes) throw failure
+      return
     }
   }
 
   /** Replaces a blank file that is too small, but only when the larger one exists. */
   async #makeBlank(sequence: number, sizeBytes: number): Promise<void> {
-    const { files, spares } = this.#options
+    const { spares } = this.#options
     const smaller = this.#blank
     const spare = spares.has(sizeBytes) ? await spares.take() : undefined
     const suffix = smaller === null ? '.new' : `.${sizeBytes}${SPARE_SUFFIX}`
@@ -220,9 +230,12 @@ export class SegmentPipeline {
     const file = spare?.file ?? (await this.#preallocate(name, sizeBytes))
     this.#blank = { file, name, sizeBytes, hasLeftovers: spare !== undefined }
     this.#wantedBytes = 0
-    if (smaller === null) return
-    await smaller.file.close()
-    await files.remove(smaller.name)
+    if (smaller !== null) await this.#discard(smaller)
+  }
+
+  async #discard({ file, name }: BlankFile): Promise<void> {
+    await file.close()
+    await this.#options.files.remove(name)
   }
 
   async #preallocate(name: string, sizeBytes: number): Promise<LogFile> {

@@ -45,6 +45,11 @@ export class SegmentSizes {
     return this.#ordinary(sizeBytes) * RESERVE_SHARE
   }
 
+  /** Whether records have taken more than half of the segment's last quarter. */
+  isNearlyUsedUp({ sizeBytes, roomBytes }: { sizeBytes: number; roomBytes: number }): boolean {
+    return roomBytes < (Math.min(this.max, sizeBytes) * RESERVE_SHARE) / 2
+  }
+
   /** The smallest segment that has room for its header, these rows and its reserve. */
   forRows(headerBytes: number, rowBytes: number): number {
     const usedBytes = headerBytes + Math.max(headerBytes, rowBytes)

@@ -11,9 +11,11 @@
  *  3. Between cuts the base is written again with a newer commit index. So a node that starts knows
  *     most of what is committed, and replays it before it hears of a leader.
  */
+import { equalBytes } from '../../codec/bytes.ts'
 import { encodeConfState } from '../../codec/raft/conf-state.ts'
 import { decodeGroupBase, encodeGroupBase, type GroupBase } from '../../codec/raft/group-base.ts'
 import type { DiskLog } from '../log/disk-log.ts'
+import { ENTRY_KIND } from '../log/replicated-log.ts'
 import { type ConfState, memberCount } from '../raft/configuration.ts'
 import { type Entry, entryBytes, limited, type Snapshot } from '../raft/entry.ts'
 import type { InitialState, LogStorage } from '../raft/log-storage.ts'
@@ -233,16 +235,42 @@ export class GroupLog implements LogStorage {
     this.#snapshot = { index, term, data: manifest }
   }
 
-  /** Cuts off the entries up to `index`. `commit` covers the manifest entry that allows it. */
-  cut(index: number, commit: number): void {
+  /**
+   * Cuts off the entries up to `index`. `commit` covers the manifest entry that allows it.
+   * @param manifest takes the place of that entry, if it is cut off too
+   */
+  cut(index: number, commit: number, manifest: Uint8Array = NO_BYTES): void {
     const term = this.term(index)
     if (index < this.firstIndex() || term === undefined) return
     const configuration = this.#configurationAt(index)
     const later = this.#configurations.filter(known => known.index > index)
     this.#configurations = [{ index, configuration }, ...later]
-    this.#writeBase(index, { commit, term, configuration, manifest: NO_BYTES })
+    this.#writeBase(index, { commit, term, configuration, manifest })
     this.#disk.cut(this.#group, index, term)
     this.#forget(index)
+  }
+
+  /**
+   * Replaces the manifests of a group without rows by the newest one, as a snapshot would. Only a
+   * flush cuts the manifests of compactions, and such a group has nothing to flush.
+   * @param applied the last entry that the owner was handed
+   */
+  cutManifests(applied: number, commit: number): void {
+    const disk = this.#disk
+    let index = 0
+    for (let at = this.firstIndex(); at <= this.lastIndex(); at++) {
+      const kind = this.kind(at)
+      if (kind === ENTRY_KIND.rows) return
+      if (kind === ENTRY_KIND.manifest && at <= applied) index = at
+    }
+    const installed = this.#snapshot?.data
+    if (index === 0 || installed === undefined) return
+    const isWorthwhile = disk.groupBytes(this.#group) > 2 * installed.length
+    if (!isWorthwhile || !disk.hasRoomForConfiguration(installed.length)) return
+    const [{ term, payload }] = disk.entries(this.#group, index, index + 1, 0)
+    if (!equalBytes(payload, installed)) return
+    this.#snapshot = { index, term, data: installed }
+    this.cut(index, commit, installed)
   }
 
   #writeBase(

@@ -21,6 +21,8 @@ export interface FlushScheduleOptions {
   candidateOf: (shard: number) => FlushCandidate | undefined
   /** Asks the node that leads the shard to flush it. */
   flushElsewhere: (shard: number) => Promise<unknown>
+  /** Shortens the log of a shard that has no rows to flush. */
+  cutManifests?: (shard: number) => void
   shards: number
   log: Pick<DiskLog, 'sizeBytes' | 'shorten' | 'isFull' | 'onDiskFull'>
   flushIntervalMs: number
@@ -65,7 +67,10 @@ export class FlushSchedule {
       if (candidate !== undefined && this.#isDue(candidate)) this.#flush(shard)
     }
     if (log.sizeBytes <= logBytesMax && !log.isFull) return
-    for (const shard of log.shorten()) this.#flush(shard)
+    for (const shard of log.shorten()) {
+      this.#options.cutManifests?.(shard)
+      this.#flush(shard)
+    }
   }
 
   #isDue({ unflushedSince, lastFlushAt }: FlushCandidate): boolean {

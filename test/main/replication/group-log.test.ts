@@ -241,3 +241,29 @@ test('a restart knows the commit index: a mebibyte behind at most, exactly after
   next.noteCommit(10)
   assert.equal(await reopened(), 10)
 })
+
+test('the manifests of a group without rows give way to the installed one', async () => {
+  const files = new FakeDisk(4096)
+  await using disk = await openDisk(files)
+  const log = new GroupLog(disk, 0, { configuration: voters(1), commit: 0 }, 1)
+  const append = (kind: number, payload: Uint8Array): void => {
+    log.append(work({ entries: [{ term: 1, index: log.lastIndex() + 1, kind, payload }] }))
+  }
+  append(ENTRY_KIND.rows, Uint8Array.of(1))
+  const manifests = [1, 2, 3, 4].map(version => manifestOf({ version, lastIndex: 1 }))
+  for (const manifest of manifests) append(ENTRY_KIND.manifest, manifest)
+  const firstAfter = (installed: number, applied: number): number => {
+    log.offerSnapshot(1, manifests[installed])
+    log.cutManifests(applied, applied)
+    return log.firstIndex()
+  }
+  assert.equal(firstAfter(3, 5), 1, 'the rows are still in the log')
+  log.cut(1, 2)
+  assert.equal(firstAfter(2, 5), 2, 'the newest manifest is not installed yet')
+  assert.equal(firstAfter(3, 5), 6)
+  assert.deepEqual([log.snapshot()?.index, log.snapshot()?.data], [5, manifests[3]])
+  await disk.drained()
+  await using again = await openDisk(files.copy().crashPower(() => false))
+  const [{ manifest, commit }] = await recoverGroups(again, 1, 1, () => voters(1))
+  assert.deepEqual([manifest, commit], [manifests[3], 5])
+})

@@ -3,7 +3,7 @@
  * takes over the files of an earlier instance. Method: small files in a temporary directory.
  */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import fs, { existsSync } from 'node:fs'
 import { mkdir, open, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import test, { after } from 'node:test'
@@ -152,5 +152,26 @@ test('room for tables that are being written counts against the limit, up to hal
   })
   await assert.rejects(cache.withRoom(400, () => Promise.reject(new Error('failed'))))
   assert.equal(await cache.withRoom(2000, async bytes => bytes), 500)
+  await cache.close()
+})
+
+test('a full disk shrinks the cache, which grows again only into free space', async t => {
+  const fixture = new Fixture(await newDirectory(), 1000)
+  const { cache } = fixture
+  let freeBytes = 0
+  t.mock.method(fs, 'statfsSync', () => ({ blocks: 1, bavail: freeBytes, bsize: 1 }))
+  for (let i = 0; i < 8; i++) await fixture.put(`${i}.sst`, 100)
+  cache.yieldSpace(150)
+  assert.equal(cache.sizeBytes, 500)
+  freeBytes = 200
+  await fixture.put('8.sst', 100)
+  assert.equal(cache.sizeBytes, 500)
+  assert.equal(await cache.withRoom(1000, async bytesMax => bytesMax), 250)
+  freeBytes = 10_000
+  for (let i = 9; i < 20; i++) await fixture.put(`${i}.sst`, 100)
+  assert.equal(cache.sizeBytes, 1000)
+  // Room that is reserved already may exceed the lowered limit.
+  await cache.withRoom(400, async () => cache.yieldSpace(1000))
+  assert.equal(cache.sizeBytes, 0)
   await cache.close()
 })
