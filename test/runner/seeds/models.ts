@@ -15,6 +15,7 @@ export const MODELS: readonly string[] = [
   'test/main/read-replica/replica-property.test.ts',
   'test/main/shard/table-lookups.test.ts',
   'test/shared/view/log-reads.test.ts',
+  'test/simulation/chains/chains.test.ts',
   'test/simulation/core/simulation.test.ts',
   'test/simulation/garbage/garbage.test.ts',
   'test/simulation/nodes/bucket-faults.test.ts',

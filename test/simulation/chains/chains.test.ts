@@ -1,0 +1,69 @@
+/**
+ * Goal: after the last of a chain of faults, every acknowledged write is there, each node starts
+ * without repair, writes go on, and the bucket catches up within the RPO.
+ * Method: whole nodes in virtual time on simulated volumes (simulation.ts). Most tests fix a part of
+ * the scenario, so that one kind of chain comes with every seed. The seeds in `failedBefore` fail
+ * with release 0.8.0, or with a mutant. Seeds of the last test: WAYMARK_CHAIN_SEEDS.
+ * @slow
+ */
+import test from 'node:test'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
+import { withTranscript } from '../core/failure.ts'
+import { type ChainOutcome, type Scenario, simulateChains } from './simulation.ts'
+
+const PLAIN: Scenario = { nodes: 1, interruptsCreation: false, smallDisks: 'none', episodes: [] }
+/** Nothing but the log takes space, and no full memtable starts a flush. */
+const ONLY_LOG: Scenario = { cacheBytesMax: 0, memtableBytesMax: 1_048_576 }
+
+interface Runs {
+  readonly count?: number
+  readonly failedBefore?: readonly number[]
+  readonly least?: Partial<ChainOutcome>
+}
+
+function expectRecovery(scenario: Scenario, runs: Runs = {}): Promise<void> {
+  const { count = 1, failedBefore = [], least = {} } = runs
+  return runSeeds<string>({
+    ...{ count, failedBefore, least },
+    run: seed => withTranscript(simulateChains(seed, scenario)),
+  })
+}
+
+test('a node that restarts after a failed sync keeps its log through a reboot', () =>
+  expectRecovery({ ...PLAIN, episodes: ['failedSync'] }, { failedBefore: [1, 2, 4] }))
+
+test('a creation that is interrupted again and again leaves one cluster', () =>
+  expectRecovery(
+    { ...PLAIN, interruptsCreation: true, isSolo: true, hasClusterId: false },
+    { failedBefore: [1, 3, 8], least: { inStarts: 0 } },
+  ))
+
+test('followers whose logs fill their disks free them', () =>
+  expectRecovery(
+    { ...PLAIN, ...ONLY_LOG, nodes: 3, shards: 1, smallDisks: 'all but node 1' },
+    { failedBefore: [1] },
+  ))
+
+test('a node whose cache fills its disk drops tables', () =>
+  expectRecovery(
+    { ...PLAIN, shards: 1, smallDisks: 'all', memtableBytesMax: 65_536, cacheBytesMax: 2 ** 32 },
+    { failedBefore: [1] },
+  ))
+
+test('a node whose log fills its disk frees it, although idle shards have old entries', () =>
+  expectRecovery(
+    { ...PLAIN, ...ONLY_LOG, shards: 3, busyShards: 1, smallDisks: 'all' },
+    { failedBefore: [1] },
+  ))
+
+test('a node starts on a disk that it has filled', () =>
+  expectRecovery({ ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] }, { failedBefore: [2] }))
+
+test('the writes of short runs reach the bucket', () =>
+  expectRecovery({ ...PLAIN, episodes: ['shortRuns'] }, { failedBefore: [1, 2] }))
+
+test('clusters of one, three and five voters recover from any chain of faults', () =>
+  expectRecovery(
+    {},
+    { count: seedCount('WAYMARK_CHAIN_SEEDS', 15), least: { faults: 2, inStarts: 1 } },
+  ))
