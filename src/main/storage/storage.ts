@@ -82,6 +82,7 @@ export class Storage {
     this.finalUpload = new FinalUpload(this.#context, shard => this.#shards[shard])
     this.#schedule = new FlushSchedule({
       candidateOf: shard => this.#shards[shard]?.flusher,
+      cutManifests: shard => storage.log.cutManifests(shard),
       shards: shards.length,
       ...{ flushElsewhere, log: disk, flushIntervalMs, logBytesMax },
       onFailure: err => logger.debug({ err }, 'a scheduled flush did not succeed at once'),
