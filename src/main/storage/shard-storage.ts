@@ -106,10 +106,9 @@ export class ShardStorage {
     const work: Promise<void>[] = []
     if (committer.tenure.sequenceBefore > (this.#shard.manifest?.lastSequence ?? 0)) {
       this.onTailTurn()
-      flusher.lastFlushAt = unflushedSince
       if (clock.monotonicMs() - unflushedSince >= this.#context.options.flushIntervalMs) {
         work.push(flusher.flush().then(() => compactor.catchUp()))
-      }
+      } else flusher.lastFlushAt = unflushedSince
     }
     if (isGarbageOverdue && this.collector.isDue) work.push(this.#collecting.next())
     // The loops log their failures, and retry.
