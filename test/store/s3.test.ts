@@ -121,11 +121,13 @@ describe('a metastore on S3', { skip: withoutServer }, () => {
     await proxy.close()
   })
 
-  test('close does not wait for a bucket that hangs', async t => {
+  test('close gives up on a bucket that hangs', async t => {
     const failedTasks = watchFailedTasks(t)
     const proxy = await FaultProxy.listen(serverEndpoint())
     t.after(() => proxy.close())
-    const store = await Metastore.open(options({ s3: s3Options(proxy.endpoint) }))
+    const store = await Metastore.open(
+      options({ s3: s3Options(proxy.endpoint), uploadOnCloseMs: 50 }),
+    )
     await store.records('test').put(TP, 'key', Buffer.from('value'))
     proxy.plan = () => ({ type: 'hang' })
     proxy.requests.length = 0

@@ -105,7 +105,7 @@ test('a failed shipment rejects, and the next call does not wait for the interva
 
 test('no tail is put, and no call resolves, before the pointer names the manifest that it continues', async () => {
   const source = new Source()
-  const first = await source.open()
+  const first = await source.open({ uploadOnCloseMs: 50 })
   await first.records('k').put(TP, 'a', bytes('1'))
   source.bucket.plan = ({ key }) => (key.endsWith('/committed') ? 'errorBefore' : null)
   const flush = assert.rejects(first.flush())
@@ -134,7 +134,7 @@ test('no tail is put, and no call resolves, before the pointer names the manifes
 
 test('a call that waits for the bucket ends with its time, and with the store', async () => {
   const source = new Source()
-  const store = await source.open()
+  const store = await source.open({ uploadOnCloseMs: 50 })
   await store.records('k').put(TP, 'a', bytes('1'))
   source.bucket.plan = ({ key }) => (key.includes('/tail/') ? 'hang' : null)
   const waiting = assert.rejects(store.shipTail(), { code: 'CLOSED' })

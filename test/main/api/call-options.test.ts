@@ -197,7 +197,7 @@ test('a write that has waited in vain is not applied', async () => {
   await (await Metastore.open(given)).close()
   let isHanging = false
   const hanging = new FaultyObjectStore(memory, () => (isHanging ? 'hang' : null))
-  const store = await Metastore.open({ ...given, objectStore: hanging })
+  const store = await Metastore.open({ ...given, objectStore: hanging, uploadOnCloseMs: 50 })
   isHanging = true
   const records = store.records('k')
   const value = new Uint8Array(512 * KIB)

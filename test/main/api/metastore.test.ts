@@ -419,7 +419,7 @@ describe('the bucket', () => {
     await (await Metastore.open(given)).close()
     let isHanging = false
     const hanging = new FaultyObjectStore(memory, () => (isHanging ? 'hang' : null))
-    const store = await Metastore.open({ ...given, objectStore: hanging })
+    const store = await Metastore.open({ ...given, objectStore: hanging, uploadOnCloseMs: 50 })
     isHanging = true
     await add(store, A, 0, 9)
     const flushed = assert.rejects(store.flush(), code('CLOSED'))
@@ -438,7 +438,7 @@ describe('the bucket', () => {
     await (await Metastore.open(given)).close()
     let isHanging = false
     const hanging = new FaultyObjectStore(memory, () => (isHanging ? 'hang' : null))
-    const store = await Metastore.open({ ...given, objectStore: hanging })
+    const store = await Metastore.open({ ...given, objectStore: hanging, uploadOnCloseMs: 50 })
     isHanging = true
     const kind = store.records('x')
     const value = new Uint8Array(1024 * 1024)
@@ -500,7 +500,7 @@ describe('the bucket', () => {
     const faulty = new FaultyObjectStore(memory, call =>
       call.method === 'put' && call.key.endsWith('/committed') ? 'errorBefore' : null,
     )
-    const store = await Metastore.open({ ...given, objectStore: faulty })
+    const store = await Metastore.open({ ...given, objectStore: faulty, uploadOnCloseMs: 50 })
     await add(store, A, 0, 9)
     const flushed = assert.rejects(store.flush(), code('CLOSED'))
     while ((await store.status()).shards[0].flushedSequence === 0) await setTimeout(5)

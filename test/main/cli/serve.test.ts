@@ -13,7 +13,9 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import type { MetastoreStatus } from '../../../src/index.ts'
+import { Metastore, type MetastoreStatus } from '../../../src/index.ts'
+import { AdminClient } from '../../../src/main/admin/admin-client.ts'
+import { PATIENT, TP } from '../../store/short-runs.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { without } from './shell.ts'
@@ -29,6 +31,7 @@ interface LogLine {
   level: number
   msg: string
   url?: string
+  port?: number
   err?: { code: string; message: string }
 }
 
@@ -183,6 +186,36 @@ test('a node of its own: health, status, and an end in order, twice', {
     assert.ok(node.lines.every(({ level }) => level < 50))
   }
   assert.equal(ids[0], ids[1])
+})
+
+test('SIGTERM ships the last writes; without its bucket, a node warns and still ends with 0', {
+  timeout: 2 * TIMEOUT_MS,
+}, async () => {
+  const token = 'a token for the tests'
+  const file = configFile('solo.json', { ...soloConfig(), ...PATIENT, admin: { port: 0, token } })
+  const startAndPut = async (): Promise<Served> => {
+    const node = start('serve', '--config', file)
+    const { port = 0 } = await node.line('admin port listens')
+    const client = await AdminClient.connect({ host: '127.0.0.1', port, token })
+    await client.call('put', { tp: TP, kind: 'k', key: Buffer.from('a'), value: Buffer.from('1') })
+    await client.close()
+    return node
+  }
+  const warningsOf = ({ lines }: Served): string[] =>
+    lines.map(({ msg }) => msg).filter(msg => msg.includes('may lack the newest writes'))
+  const first = await startAndPut()
+  const { clusterId } = await statusOf(first)
+  assert.deepEqual([await first.stop('SIGTERM'), warningsOf(first)], [0, []])
+  const bucket = join(directory, 'bucket')
+  const places = { dataDir: join(directory, 'restored'), objectStore: `file:${bucket}` }
+  const restored = await Metastore.restore({ ...places, workers: 1, from: { clusterId } })
+  const value = await restored.records('k').get(TP, 'a')
+  await restored.close()
+  assert.equal(value?.length, 1)
+
+  const second = await startAndPut()
+  await rm(join(bucket, 'cluster'), { recursive: true })
+  assert.deepEqual([await second.stop('SIGTERM'), warningsOf(second).length], [0, 1])
 })
 
 test('three served members with certificates from files elect leaders', {

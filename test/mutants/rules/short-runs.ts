@@ -1,0 +1,65 @@
+/** However short a run is, its writes reach the bucket, and close() tells when they have not. */
+import type { Mutant } from '../mutant.ts'
+
+const ALONE = 'test/store/final-upload.test.ts'
+const CLUSTER = 'test/store/cluster/final-upload.test.ts'
+const DUTIES = 'test/store/overdue-duties.test.ts'
+
+export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
+  {
+    rule: 'a closing node ships its tails',
+    file: 'src/main/node/engine.ts',
+    find: 'await finalUpload.run(leave)',
+    replacement: 'finalUpload.stop()',
+    test: [ALONE, 'close() ships all acknowledged writes'],
+  },
+  {
+    rule: 'a new leader ships inherited rows at once',
+    file: 'src/main/storage/shard-storage.ts',
+    find: 'this.onTailTurn()',
+    replacement: '',
+    test: [ALONE, 'the next run ships the inherited rows at once'],
+  },
+  {
+    rule: 'the recovery point counts the rows of an earlier run from before the opening',
+    file: 'src/main/node/cluster-view.ts',
+    find: 'Math.min(time, this.#openedAt)',
+    replacement: 'this.#openedAt',
+    test: [ALONE, 'the next run ships the inherited rows at once'],
+  },
+  {
+    rule: 'close() reports the writes that it has not shipped',
+    file: 'src/main/storage/final-upload.ts',
+    find: 'isFinal && !this.#lacksWrites(duty)',
+    replacement: 'isFinal',
+    test: [ALONE, 'tells what is missing'],
+  },
+  {
+    rule: 'a former leader ships its tail when it closes',
+    file: 'src/main/storage/final-upload.ts',
+    find: 'tenure.endedAt < coveredAt(number)',
+    replacement: 'true',
+    test: [CLUSTER, 'lost its majority and stepped down'],
+  },
+  {
+    rule: 'a former leader ships no row of a later term',
+    file: 'src/main/storage/final-upload.ts',
+    find: 'index: progress.index',
+    replacement: 'index: shard.progress.index',
+    test: [CLUSTER, 'a former leader ships no row of a later term'],
+  },
+  {
+    rule: 'the delay of garbage counts from the move of an inherited pointer',
+    file: 'src/main/storage/garbage-collector.ts',
+    find: 'announcedAt: pointer.modifiedAt',
+    replacement: 'announcedAt: manifest.createdAt',
+    test: [DUTIES, 'the delay counts from the move of the pointer'],
+  },
+  {
+    rule: 'no id that a restore may adopt expires at a start',
+    file: 'src/main/storage/garbage-collector.ts',
+    find: 'isAtStart && found.relatives.length > 0',
+    replacement: 'false',
+    test: [DUTIES, 'unless a restored cluster may still adopt them'],
+  },
+]
