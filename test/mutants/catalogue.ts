@@ -6,7 +6,9 @@ import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { BUCKET_SAFETY_MUTANTS } from './rules/bucket-safety.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
 import { CONNECTION_MUTANTS } from './rules/connections.ts'
+import { CROWD_MUTANTS } from './rules/crowds.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
+import { DISK_SPACE_MUTANTS } from './rules/disk-space.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
@@ -17,6 +19,7 @@ import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
+import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
@@ -41,4 +44,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...ISOLATION_MUTANTS,
   ...CONNECTION_MUTANTS,
   ...BUCKET_SAFETY_MUTANTS,
+  ...CROWD_MUTANTS,
+  ...DISK_SPACE_MUTANTS,
+  ...SHORT_RUN_MUTANTS,
 ]
