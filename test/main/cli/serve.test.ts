@@ -197,7 +197,7 @@ test('SIGTERM ships the last writes; without its bucket, a node warns and still 
     const node = start('serve', '--config', file)
     const { port = 0 } = await node.line('admin port listens')
     const client = await AdminClient.connect({ host: '127.0.0.1', port, token })
-    await client.call('put', { tp: TP, kind: 'k', key: Buffer.from('a'), value: Buffer.from('1') })
+    await client.call('put', { tp: TP, kind: 'k', key: 'a', value: '1' })
     await client.close()
     return node
   }

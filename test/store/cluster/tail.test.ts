@@ -85,7 +85,7 @@ test('after a leader is gone, the next one ships its acknowledged writes', async
     [...cluster.nodes].map(async ([nodeId, node]) => [nodeId, await node.status()] as const),
   )
   const leader = statuses.find(([, { shards }]) => shards[0].role === 'leader')?.[0] ?? 0
-  await cluster.nodes.get(leader)?.close()
+  await cluster.nodes.get(leader)?.close({ abrupt: true })
   cluster.nodes.delete(leader)
   assert.notEqual(await shippingLeader(cluster, 20), leader)
   const found = new Set(
