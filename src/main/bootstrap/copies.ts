@@ -1,7 +1,7 @@
 /**
  * Recognizes a copy of a dataDir that was made while the store was open.
  *
- * A copy of the files has another LOCK file. A *clone*, such as a snapshot of the volume or machine,
+ * A copy of the files has another LOCK file. A *clone*, such as a snapshot of the whole volume,
  * has the same one, and so has a volume that was moved after a crash. A new host name or path
  * therefore proves nothing: a clone is refused only if its original is found.
  *
@@ -49,17 +49,16 @@ export function warnIfDisplaced(start: Start, node: NodeFile): void {
   start.options.logger.warn(
     { place: elsewhere.place },
     `dataDir ${start.dataDir.path} was opened ${openedText(elsewhere)}, and was not closed. That ` +
-      'is harmless if its volume was moved. If it is a clone, stop this node: it lacks the writes ' +
-      'that the original has acknowledged since it was cloned',
+      'is harmless if its volume was moved. If it is a clone, stop this node: it lacks the ' +
+      'writes that the original has acknowledged since it was cloned',
   )
 }
 
 /** Advice for a dataDir whose claim another copy has taken. */
 export function wayBack({ founders }: ClusterFile): string {
+  const dump = 'run "waymark dump --data-dir" on this dataDir, and "waymark load" with a new one'
   const rescue =
-    founders === undefined
-      ? 'run "waymark dump --data-dir" on this dataDir, and "waymark load" with a new one'
-      : 'replace this node if other voters have those writes'
+    founders === undefined ? dump : `replace this node. If it is the only member, ${dump}`
   return (
     'If the other copy is a clone that was opened by mistake, it lacks the writes that this one ' +
     `has acknowledged since it was cloned. Then keep this dataDir, stop the clone, and ${rescue}`
@@ -115,7 +114,7 @@ function copiedWhileOpen(
       : 'if the original had ended before it was copied'
   return conflict(
     `dataDir ${dataDir.path} is a copy of a dataDir that was open, and the original may still ` +
-      `run: it was opened ${opened}${evidence}. Open the original. takeOver: true opens the copy, ` +
-      condition,
+      `run: it was opened ${opened}${evidence}. Open the original. takeOver: true opens the ` +
+      `copy, ${condition}`,
   )
 }

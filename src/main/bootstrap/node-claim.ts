@@ -86,6 +86,8 @@ export class NodeClaim {
     this.#nodeId = node.nodeId
     this.#opening = opening
     this.previousOpenedAt = lastOpening(node)?.openedAt
+    // Without tail shipping no check follows the last writes, so a clone could go unnoticed.
+    if (options.options.tailIntervalMs === null) guard.checkAtClose = this.check
   }
 
   /**

@@ -8,8 +8,8 @@
  * Invariants
  *  1. Only the last append of the newest segment may be missing on disk: the writer stops at its
  *     first failure, and begins an append or a segment only when all before it is durable.
- *  2. Recovery writes that append again, in place and with the same bytes. So it needs no space, and
- *     a failure or power cut during the rewrite destroys nothing.
+ *  2. Recovery writes that append again, in place and with the same bytes. So it needs no space,
+ *     and a failure or power cut during the rewrite destroys nothing.
  *  3. A torn write stays recognizable until the zeros over it are durable. Otherwise the next
  *     recovery would read zeros from the cache, and the torn records would return after a reboot.
  */
@@ -178,7 +178,7 @@ async function makeEndDurable(
   logger?.warn(details, 'a torn write was truncated from the end of the log')
 }
 
-/** A mark at the end of the torn write goes last. If only the mark stays on disk, it is harmless. */
+/** A mark at the end of the torn write is zeroed last. The mark alone does no harm on disk. */
 async function zeroTornWrite(file: LogFile, { end, contentEnd }: SegmentScan): Promise<void> {
   const markAt = contentEnd - 1 - ((contentEnd - 1) % LOG_ALIGNMENT_BYTES)
   const mark = TORN_MARK.subarray(0, file.sizeBytes - markAt)

@@ -1,4 +1,4 @@
-/** Questions that a node asks before it opens: do the others have a cluster, and does it run twice? */
+/** Before it opens, a node may ask whether the others have a cluster, or whether it runs twice. */
 import { FINGERPRINT_BYTES } from '../../codec/bucket/cluster-file.ts'
 import { SYSTEM_CLOCK } from './clock.ts'
 import { dialMember } from './dial.ts'

@@ -9,7 +9,7 @@ import { randomUUID } from 'node:crypto'
 import { cp, rename, rm, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
-import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
+import { type ClusterOptions, Metastore, type MetastoreOptions } from '../../../src/index.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { placeOf } from '../../../src/main/bootstrap/copies.ts'
 import { DataDir } from '../../../src/main/bootstrap/data-dir.ts'
@@ -21,6 +21,7 @@ import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const TP = { topicId: randomUUID(), partition: 0 }
+const host = '127.0.0.1'
 const WAY_BACK = /lacks the writes that this one has acknowledged.*waymark dump --data-dir/
 
 let root = ''
@@ -48,6 +49,10 @@ async function open(name: string, more?: Partial<MetastoreOptions>): Promise<Met
   return opened[opened.length - 1]
 }
 
+function onlyMember(port: number): ClusterOptions {
+  return { nodeId: 1, listen: { host, port }, members: [{ nodeId: 1, host, port }] }
+}
+
 async function put(store: Metastore, key: string): Promise<void> {
   await store.records('a').put(TP, key, Uint8Array.of(1))
 }
@@ -65,6 +70,18 @@ async function makeClone(place?: string): Promise<void> {
   const node = await clone.readNode()
   const claim = node.claim && { ...node.claim, place: place ?? node.claim.place }
   await clone.writeNode({ ...node, claim, openLock: clone.lockName }).finally(() => clone.close())
+}
+
+/** Follows the way back: dumps the original's dataDir, and loads the dump into a new cluster. */
+async function rescuedKeys(): Promise<string[]> {
+  const options = checkOptions(optionsOf('rescued'))
+  await withIoPool(options.objectStore, async io => {
+    const state = await readState(io, { dataDir: join(root, 'data') })
+    const lines: string[] = []
+    for await (const line of dumpLines(io, state, () => {})) lines.push(JSON.stringify(line))
+    await loadDump(io, options, lines)
+  })
+  return await keysOf(await open('rescued'))
 }
 
 test('a clone beside its original is refused, whether that runs or not', async () => {
@@ -86,9 +103,8 @@ test('takeOver opens a clone that was recognized', async () => {
 })
 
 test("a member's clone on another machine is refused while the original responds", async () => {
-  const host = '127.0.0.1'
   const [port, otherPort] = await freePorts(2)
-  const cluster = { nodeId: 1, listen: { host, port }, members: [{ nodeId: 1, host, port }] }
+  const cluster = onlyMember(port)
   const original = await open('data', { cluster })
   await makeClone(`another-machine:${join(root, 'clone')}`)
   const elsewhere = { cluster: { ...cluster, listen: { host, port: otherPort } } }
@@ -114,7 +130,7 @@ test('a volume that was moved after a crash opens, with a warning', async () => 
   assert.deepEqual(warnings, [])
 })
 
-for (const notices of ['flush'] as const) {
+for (const notices of ['flush', 'close'] as const) {
   test(`the writes that an unrecognized clone lacks are reported by ${notices}(), and rescued`, async () => {
     const original = await open('data')
     await put(original, 'first')
@@ -130,13 +146,6 @@ for (const notices of ['flush'] as const) {
     await assert.rejects(open('data'), { code: 'CONFLICT', message: WAY_BACK })
 
     await clone.close()
-    const options = checkOptions(optionsOf('rescued'))
-    await withIoPool(options.objectStore, async io => {
-      const state = await readState(io, { dataDir: join(root, 'data') })
-      const lines: string[] = []
-      for await (const line of dumpLines(io, state, () => {})) lines.push(JSON.stringify(line))
-      await loadDump(io, options, lines)
-    })
-    assert.deepEqual(await keysOf(await open('rescued')), ['first', 'later'])
+    assert.deepEqual(await rescuedKeys(), ['first', 'later'])
   })
 }

@@ -47,9 +47,12 @@ class Site {
   readonly path = join(root.path, randomUUID())
   readonly bucket = new MemoryObjectStore()
   readonly #running = new Set<Promise<unknown>>()
+  #diesAfterPublishing = false
   readonly io = {
     run: async (task: IoTask) => {
       step()
+      const isPublishing = task.type === 'create' && task.key.endsWith('/cluster.json')
+      if (isPublishing && this.#diesAfterPublishing) stepsLeft = 0
       const context = { bucket: this.bucket, deadlineMs: 60_000, cacheOf: () => NO_CACHE }
       const running = runIoTask(task, context)
       this.#running.add(running)
@@ -106,11 +109,12 @@ class Site {
   /** Interrupts the attempt right after it has put its cluster into the bucket. */
   async publishOnly(attempt: () => Promise<unknown>): Promise<string> {
     const known = await clusterIdsIn(this.io)
-    for (let steps = 0; ; steps++) {
-      assert.ok(await this.isInterrupted(steps, attempt))
-      const found = (await clusterIdsIn(this.io)).find(id => !known.includes(id))
-      if (found !== undefined) return found
-    }
+    this.#diesAfterPublishing = true
+    assert.ok(await this.isInterrupted(Number.POSITIVE_INFINITY, attempt))
+    this.#diesAfterPublishing = false
+    return (
+      (await clusterIdsIn(this.io)).find(id => !known.includes(id)) ?? assert.fail('no cluster')
+    )
   }
 
   async lines(from: Parameters<typeof readState>[1]): Promise<string[]> {
@@ -197,6 +201,18 @@ for (const more of [{ shards: 3 }, { clusterId: randomUUID() }, { cluster: CLUST
     assert.deepEqual(await clusterIdsIn(site.io), [clusterId])
   })
 }
+
+test('a restore that is interrupted while it retires an earlier attempt leaves one cluster', async () => {
+  for (let steps = 0, isListed = true; isListed; steps++) {
+    const site = await Site.withSource()
+    const attempt = (): Promise<string> => site.start('restore', {})
+    const begun = await site.publishOnly(attempt)
+    await site.isInterrupted(steps, attempt)
+    isListed = (await clusterIdsIn(site.io)).includes(begun)
+    const expected = [source.clusterId, await attempt()].sort()
+    assert.deepEqual((await clusterIdsIn(site.io)).sort(), expected, `after ${steps} steps`)
+  }
+})
 
 test('an unfinished cluster stays if a node has opened it, or may be joining it', async () => {
   for (const first of [{}, { cluster: CLUSTER }]) {

@@ -335,7 +335,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   {
     rule: 'recovery syncs the records that it has read',
     file: 'src/main/log/recovery.ts',
-    find: 'await settled(done => file.sync(done))',
+    find: 'if (!file.syncsWrites) await settled(done => file.sync(done))',
     replacement: '',
     test: ['test/main/log/recovery.test.ts', 'a torn tail is zeroed, synced and told through'],
   },

@@ -1,0 +1,103 @@
+/** A start trusts nothing that a fault has left behind: failed pages, half a creation, a clone. */
+import type { Mutant } from '../mutant.ts'
+
+export const START_MUTANTS: readonly Mutant[] = [
+  {
+    rule: 'recovery writes the last append again',
+    file: 'src/main/log/recovery.ts',
+    find: 'if (lastAppend.length > 0) await writeSynced(file, lastAppend, scan.end - lastAppend.length)',
+    replacement: 'await synced(file)',
+    test: ['test/main/log/failed-pages.test.ts', 'an append whose sync has failed'],
+  },
+  {
+    rule: 'a torn write stays recognizable until its zeros are durable',
+    file: 'src/main/log/recovery.ts',
+    find: 'await zeroSynced(file, end, markAt)',
+    replacement: 'await zeroSynced(file, end, contentEnd)',
+    test: ['test/main/log/failed-pages.test.ts', 'a torn write does not return'],
+  },
+  {
+    rule: 'a torn write among leftovers is marked before it is zeroed',
+    file: 'src/main/log/recovery.ts',
+    find: 'await writeSynced(file, mark, markAt)',
+    replacement: '',
+    test: ['test/main/log/failed-pages.test.ts', 'a torn write does not return'],
+  },
+  {
+    rule: 'a start syncs the names that it finds in dataDir',
+    file: 'src/main/bootstrap/data-dir.ts',
+    find: 'await syncDirectory(path).catch(',
+    replacement: 'await Promise.resolve().catch(',
+    test: ['test/store/recovery/syncs.test.ts', 'the files of a dataDir are'],
+  },
+  {
+    rule: 'a directory of an interrupted call is synced in its parent',
+    file: 'src/shared/files/durable-file.ts',
+    find: 'return await syncNameIfEmpty(path)',
+    replacement: 'return',
+    test: ['test/store/recovery/syncs.test.ts', 'a directory that an interrupted call'],
+  },
+  {
+    rule: 'a creation continues with its own cluster',
+    file: 'src/main/bootstrap/create-cluster.ts',
+    find: 'isContinued ? begun : fresh',
+    replacement: 'fresh',
+    test: ['test/main/bootstrap/interrupted-starts.test.ts', 'a creation continues with'],
+  },
+  {
+    rule: 'a restore retires the cluster of an interrupted attempt',
+    file: 'src/main/bootstrap/open-cluster.ts',
+    find: 'await abandonUnfinished(dataDir, io, options, restore.sourceId)',
+    replacement: '',
+    test: ['test/main/bootstrap/interrupted-starts.test.ts', 'a restore succeeds after'],
+  },
+  {
+    rule: 'a cluster that a node has opened is never given up',
+    file: 'src/main/bootstrap/unfinished-creation.ts',
+    find: 'if (keys.some(other => other !== key)) return',
+    replacement: '',
+    test: ['test/main/bootstrap/interrupted-starts.test.ts', 'an unfinished cluster stays'],
+  },
+  {
+    rule: 'a cluster that this node was joining is never given up',
+    file: 'src/main/bootstrap/unfinished-creation.ts',
+    find: 'if (founders !== undefined) return',
+    replacement: '',
+    test: ['test/main/bootstrap/interrupted-starts.test.ts', 'an unfinished cluster stays'],
+  },
+  {
+    rule: 'a clone beside its original is refused',
+    file: 'src/main/bootstrap/copies.ts',
+    find: 'await isTwin(path, dataDir.path, instance)',
+    replacement: 'false',
+    test: ['test/main/bootstrap/copies.test.ts', 'a clone beside its original'],
+  },
+  {
+    rule: 'a clone of a member that responds is refused',
+    file: 'src/main/bootstrap/copies.ts',
+    find: 'return isRunning ?',
+    replacement: 'return false ?',
+    test: ['test/main/bootstrap/copies.test.ts', 'clone on another machine is refused'],
+  },
+  {
+    rule: 'another path to the same dataDir is no clone',
+    file: 'src/main/bootstrap/copies.ts',
+    find: 'a.dev !== b.dev || a.ino !== b.ino',
+    replacement: 'true',
+    test: ['test/main/bootstrap/copies.test.ts', 'a volume that was moved'],
+  },
+  {
+    rule: 'a closing node without tail shipping checks its claim',
+    file: 'src/main/bootstrap/node-claim.ts',
+    find: 'guard.checkAtClose = this.check',
+    replacement: 'void 0',
+    test: ['test/main/bootstrap/copies.test.ts', 'are reported by close'],
+  },
+  {
+    rule: 'making room removes no segment of the log',
+    file: 'src/main/bootstrap/disk-room.ts',
+    find: 'UNUSED_LOG_FILE.test(name)',
+    replacement: 'name',
+    test: ['test/main/bootstrap/disk-room.test.ts', 'removes unused log files'],
+  },
+]
