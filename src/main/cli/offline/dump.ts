@@ -11,7 +11,7 @@ import {
   runsOf,
   type TableDescription,
 } from '../../../codec/bucket/manifest.ts'
-import { invalidRequest } from '../../../codec/errors.ts'
+import { invalidRequest, type MetastoreError } from '../../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../../codec/files/node-file.ts'
 import { lastSequenceOf } from '../../../codec/row-batch.ts'
 import { SILENT } from '../../base/logger.ts'
@@ -106,10 +106,11 @@ export async function stateInDataDir(io: IoRunner, path: string): Promise<Cluste
   const dataDir = await DataDir.open(path)
   try {
     const cluster = (await dataDir.readCluster()) as ClusterFile
-    expectAlone(cluster)
+    const founder = await onlyFounder(dataDir, cluster)
     await readCluster(io, cluster.clusterId, 'cluster')
     await dataDir.expectLog(cluster)
-    return { cluster, shards: await readLog(dataDir.logDirectory, cluster.shards.length) }
+    const shards = await readLog(dataDir.logDirectory, cluster.shards.length, founder)
+    return { cluster, shards }
   } finally {
     dataDir.close()
   }
@@ -117,18 +118,36 @@ export async function stateInDataDir(io: IoRunner, path: string): Promise<Cluste
 
 /** @throws INVALID_REQUEST for a cluster of several */
 export function expectAlone({ founders }: ClusterFile): void {
-  if (founders === undefined) return
-  throw invalidRequest(
+  if (founders !== undefined) throw notAlone()
+}
+
+/** Undefined without the option `cluster`. @throws INVALID_REQUEST if others have founded it */
+async function onlyFounder(dataDir: DataDir, cluster: ClusterFile): Promise<number | undefined> {
+  if (cluster.founders === undefined) return undefined
+  const { nodeId } = await dataDir.readNode()
+  if (String(cluster.founders) !== String(nodeId)) throw notAlone()
+  return nodeId
+}
+
+function notAlone(): MetastoreError {
+  return invalidRequest(
     'the log of one member does not show which writes were committed; run "waymark flush", ' +
       'and dump without --data-dir',
   )
 }
 
-export async function readLog(directory: string, shardCount: number): Promise<LocalShard[]> {
+/** @param founder of a cluster with members: it must still be the only voter of every shard */
+export async function readLog(
+  directory: string,
+  shardCount: number,
+  founder?: number,
+): Promise<LocalShard[]> {
   const log = await DiskLog.open({ directory, durability: 'fsync', logger: SILENT, onFatal() {} })
   try {
-    const alone = { ...EMPTY_CONF_STATE, voters: [SOLO_NODE_ID] }
-    const groups = await recoverGroups(log, SOLO_NODE_ID, shardCount, () => alone)
+    const nodeId = founder ?? SOLO_NODE_ID
+    const alone = { ...EMPTY_CONF_STATE, voters: [nodeId] }
+    const groups = await recoverGroups(log, nodeId, shardCount, () => alone)
+    if (founder !== undefined && !groups.every(({ isAlone }) => isAlone)) throw notAlone()
     const shards = groups.map(({ manifest }, group): LocalShard => {
       const epoch = log.groupState(group)?.term ?? 0
       return { manifest: manifest ? decodeManifest(manifest, directory) : null, batches: [], epoch }
