@@ -20,6 +20,7 @@ import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
+import { START_MUTANTS } from './rules/starts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
@@ -47,4 +48,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CROWD_MUTANTS,
   ...DISK_SPACE_MUTANTS,
   ...SHORT_RUN_MUTANTS,
+  ...START_MUTANTS,
 ]
