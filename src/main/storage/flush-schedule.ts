@@ -22,7 +22,7 @@ export interface FlushScheduleOptions {
   /** Asks the node that leads the shard to flush it. */
   flushElsewhere: (shard: number) => Promise<unknown>
   /** Shortens the log of a shard that has no rows to flush. */
-  cutManifests?: (shard: number) => void
+  cutManifests: (shard: number) => void
   shards: number
   log: Pick<DiskLog, 'sizeBytes' | 'shorten' | 'isFull' | 'onDiskFull'>
   flushIntervalMs: number
@@ -68,7 +68,7 @@ export class FlushSchedule {
     }
     if (log.sizeBytes <= logBytesMax && !log.isFull) return
     for (const shard of log.shorten()) {
-      this.#options.cutManifests?.(shard)
+      this.#options.cutManifests(shard)
       this.#flush(shard)
     }
   }

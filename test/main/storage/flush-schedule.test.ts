@@ -35,6 +35,7 @@ class Fixture {
     onDiskFull: () => {},
   }
   readonly flushedElsewhere: number[] = []
+  readonly cutManifests: number[] = []
   readonly candidates = [new Candidate(), new Candidate()]
   readonly failures: unknown[] = []
   readonly schedule: FlushSchedule
@@ -44,6 +45,7 @@ class Fixture {
     this.schedule = new FlushSchedule({
       candidateOf: shard => this.candidates[shard],
       flushElsewhere: async shard => this.flushedElsewhere.push(shard),
+      cutManifests: shard => this.cutManifests.push(shard),
       shards: this.candidates.length,
       log: this.log,
       flushIntervalMs: 1000,
@@ -118,4 +120,13 @@ test('a log that is too long: the shards that hold its oldest part are flushed',
   assert.deepEqual([first.calls, second.calls], [[], ['flush']])
   // Another node leads the third.
   assert.deepEqual(fixture.flushedElsewhere, [2])
+})
+
+test('a full disk flushes the shards that hold the oldest part of a short log', () => {
+  const fixture = new Fixture()
+  fixture.log.holding = [1]
+  fixture.log.isFull = true
+  fixture.schedule.look()
+  const flushes = fixture.candidates.map(({ calls }) => calls.length)
+  assert.deepEqual([flushes, fixture.cutManifests], [[0, 1], [1]])
 })
