@@ -12,6 +12,7 @@ import { MemtableCursor } from '../../../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
 import { Random } from '../../support/random.ts'
 import { topicPartition } from '../../support/rows/row-keys.ts'
+import { batchOf } from './batch-of.ts'
 import { besideWriter } from './weak-memory.ts'
 
 type KeyOf = (list: number, rank: number) => Uint8Array
@@ -60,10 +61,10 @@ function readBesideWriter([visible, written, asked]: Uint8Array[][], random?: Ra
   return runs - questions.length
 }
 
+/** As the worker does: in one batch. */
 function insert(memtable: Memtable, keys: Uint8Array[], sequence: number): void {
-  for (const key of keys) {
-    assert.ok(memtable.insert(key, 0, key.length, sequence, false, key, 0, 0))
-  }
+  const rows = keys.map(key => ({ key, isDelete: false, value: new Uint8Array(0) }))
+  assert.ok(memtable.insertBatch(batchOf([rows], sequence), 0))
 }
 
 const ranks = (count: number): Row[] => Array.from({ length: count }, (_, i) => [2, 4 * i])
@@ -79,6 +80,20 @@ const SCENES: Record<string, { visible: Row[]; written: Row[]; isDrawn?: true }>
   'a list at the end of a short directory': { visible: lists(3), written: [[13, 0]] },
   'a list within a long directory': { visible: lists(10), written: [[33, 0]] },
   'the row that brings the lanes': { visible: ranks(8), written: [[2, 33]], isDrawn: true },
+  'a row at the end of a block, in a list that the passes find': {
+    visible: [...lists(10), ...ranks(10)],
+    written: [[2, 41]],
+  },
+  'rows of a known list and a new one in one window': {
+    visible: [...lists(10), ...ranks(10)],
+    written: [
+      [2, 41],
+      [33, 0],
+      [2, 45],
+      [33, 4],
+    ],
+    isDrawn: true,
+  },
   'a row that grows the hash table': { visible: ranks(12), written: [[2, 49]] },
   'a row that grows the block': { visible: ranks(16), written: [[2, 57]] },
   'a row that splits a full block': { visible: ranks(64), written: [[2, 249]] },

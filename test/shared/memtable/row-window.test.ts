@@ -1,0 +1,149 @@
+/**
+ * Goal: a batch, whose lists are found and loaded in passes, fills a memtable as single rows do.
+ * Method: random batches of a broker's rows and of any rows go into two memtables, whose bytes or
+ * versions are compared; two partitions whose prefixes have the same hash.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { toHex, viewOf } from '../../../src/codec/bytes.ts'
+import { KeyBuilder } from '../../../src/codec/keys.ts'
+import { hashBytes } from '../../../src/shared/memtable/key-table.ts'
+import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import { MemtableVersions } from '../../../src/shared/memtable/memtable-versions.ts'
+import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
+import { WINDOW_ROWS } from '../../../src/shared/memtable/row-window.ts'
+import { noise, Random } from '../../support/random.ts'
+import { insert, rowsArbitrary, topicPartition, versionsOf } from '../../support/rows/row-keys.ts'
+import type { Version } from '../../support/rows/versions.ts'
+import { batchOf } from './batch-of.ts'
+
+const keys = new KeyBuilder()
+const NOTHING = new Uint8Array(0)
+const tpOf = (partition: number) => topicPartition(new Uint8Array(16).fill(7), partition)
+const create = (bytes = 1_048_576) => new Memtable(new SharedArrayBuffer(bytes))
+
+function put(key: Uint8Array, sequence: number, value: Uint8Array = Uint8Array.of(2)): Version {
+  return { key: key.slice(), sequence, isDelete: false, value }
+}
+
+function rowsOf(memtable: Memtable): string[] {
+  const rows: string[] = []
+  for (const walk = new MemtableVersions(memtable, Infinity); walk.valid; walk.next()) {
+    const key = new Uint8Array(walk.key.buffer, 0, walk.keyLength)
+    const value = new Uint8Array(memtable.memory, walk.valueStart, walk.valueLength)
+    const node = memtable.find(key, walk.sequence, new SearchKey())
+    assert.equal(memtable.nodes.sequenceOf(node), walk.sequence)
+    rows.push(`${toHex(key)}@${walk.sequence}=${walk.isDelete ? 'deleted' : toHex(value)}`)
+  }
+  return rows
+}
+
+/** Commits with producers' records between their extents, and truncations. */
+function brokerWrites(random: Random): Version[][] {
+  const logs = Array.from({ length: 1 + random.below(40) }, () => ({ start: 0, end: 0 }))
+  const hasProducers = random.below(2) === 0
+  return Array.from({ length: random.below(80) }, (_, write) => {
+    const sequence = write + 1
+    const isTruncation = random.below(8) === 0
+    return logs.flatMap((log, partition) => {
+      if (random.below(4) === 0) return []
+      const tp = tpOf(partition)
+      const count = isTruncation ? random.below(log.end - log.start + 1) : 1 + random.below(2)
+      const rows = Array.from({ length: count }, () =>
+        isTruncation
+          ? { ...put(keys.extent(tp, 2 ** 28 * log.start++), sequence, NOTHING), isDelete: true }
+          : put(keys.extent(tp, 2 ** 28 * log.end++), sequence, noise(random.below(9), write)),
+      )
+      const kind = noise(partition % 7, 1)
+      const producer = put(keys.record(tp, kind, Uint8Array.of(random.below(4))), sequence)
+      return hasProducers && !isTruncation ? [producer, ...rows] : rows
+    })
+  })
+}
+
+test("a broker's batches leave the same bytes as their single rows", () => {
+  fc.assert(
+    fc.property(fc.integer(), seed => {
+      const random = new Random(seed)
+      const writes = brokerWrites(random)
+      const [single, batched] = [create(), create()]
+      for (const version of writes.flat()) assert.ok(insert(single, version))
+      for (let at = 0; at < writes.length; ) {
+        const count = 1 + random.below(5)
+        assert.ok(batched.insertBatch(batchOf(writes.slice(at, at + count), at + 1), 0))
+        at += count
+      }
+      assert.equal(Buffer.compare(batched.arena.bytes, single.arena.bytes), 0)
+    }),
+    { numRuns: 30 },
+  )
+})
+
+// A batch lets hash tables grow later, so the addresses of these rows may differ.
+test('a batch of any rows leaves the same versions as its single rows', () => {
+  fc.assert(
+    fc.property(rowsArbitrary, rows => {
+      const versions = versionsOf(rows, 1)
+      const [single, batched] = [create(), create()]
+      for (const version of versions) assert.ok(insert(single, version))
+      const writes = Array.from({ length: versions.at(-1)?.sequence ?? 1 }, (_, write) =>
+        versions.filter(({ sequence }) => sequence === write + 1),
+      )
+      assert.ok(batched.insertBatch(batchOf(writes, 1), 0))
+      assert.deepEqual(rowsOf(batched), rowsOf(single))
+    }),
+    { numRuns: 40 },
+  )
+})
+
+/** Enough lists for the directory's hash table. */
+function withLists(rows: readonly Version[]): Memtable {
+  const memtable = create()
+  for (let i = 0; i < 10; i++) insert(memtable, put(keys.term(tpOf(i), 1), 1))
+  for (const row of rows) insert(memtable, row)
+  return memtable
+}
+
+test('the passes find every list that exists, whatever the length of its prefix', t => {
+  const rowsAt = (sequence: number): Version[] =>
+    Array.from({ length: WINDOW_ROWS }, (_, i) => [
+      put(keys.record(tpOf(i), noise(i, i), Uint8Array.of(1)), sequence),
+      put(keys.extent(tpOf(i), sequence), sequence),
+      put(keys.object(noise(16, i)), sequence),
+    ]).flat()
+  const memtable = withLists(rowsAt(1))
+  const searches = t.mock.method(memtable, 'findList')
+  assert.ok(memtable.insertBatch(batchOf([rowsAt(2)], 2), 1))
+  assert.equal(searches.mock.callCount(), 0)
+})
+
+test('partitions whose prefixes have the same hash keep their own lists', () => {
+  const seen = new Map<number, number>()
+  const prefixOf = (seed: number) => keys.extentPrefix(noise(20, seed))
+  let pair: number[] | undefined
+  for (let seed = 0; pair === undefined; seed++) {
+    const prefix = prefixOf(seed)
+    const hash = hashBytes(viewOf(prefix), 0, prefix.length)
+    const other = seen.get(hash)
+    if (other !== undefined) pair = [other, seed]
+    seen.set(hash, seed)
+  }
+  const rows = [...pair, ...pair].map((seed, i) => put(keys.extent(noise(20, seed), i), i + 2))
+  const batched = withLists([])
+  for (const row of rows) assert.ok(batched.insertBatch(batchOf([[row]], row.sequence), 1))
+  assert.deepEqual(rowsOf(batched), rowsOf(withLists(rows)))
+})
+
+test('a batch that does not fit stops at its first row without room', () => {
+  const rows = Array.from({ length: 2 * WINDOW_ROWS }, (_, i) =>
+    put(keys.extent(tpOf(i), 0), 1, new Uint8Array(i === 40 ? 70_000 : 1)),
+  )
+  const memtable = create(65_536)
+  assert.equal(memtable.insertBatch(batchOf([rows], 1), 0), false)
+  assert.equal(memtable.rowCount, 40)
+  // The rest of that window is forgotten.
+  const next = create()
+  assert.ok(next.insertBatch(batchOf([rows.slice(0, 1)], 1), 0))
+  assert.equal(next.rowCount, 1)
+})
