@@ -25,16 +25,15 @@ export const NO_MAP: ListMap = parts.slice(0, 0)
 export function mapOf(memtable: Memtable, list: number): ListMap {
   const { nodes } = memtable
   const blocks = new LaneBlocks(nodes)
-  let block = memtable.topBlock(list)
+  const top = memtable.topBlock(list)
   let length = 0
-  if (block === 0) {
+  if (top === 0) {
     let node = memtable.firstNode(list)
     for (; node !== 0 && length < LANES_ROWS_MIN * PART_NUMBERS; node = nodes.next(node)) {
       length = addPart(length, numberKey(memtable.arena.atomics, node), 0, node, 0)
     }
   }
-  while (block !== 0 && blocks.lane(block) > 0) block = blocks.targetBefore(block, 0)
-  for (; block !== 0; block = blocks.next(block)) {
+  for (let block = blocks.firstOfLane0(top); block !== 0; block = blocks.next(block)) {
     const count = blocks.count(block)
     if (count === 0) continue
     const first = blocks.firstNumber(block)
