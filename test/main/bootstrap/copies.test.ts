@@ -19,6 +19,7 @@ import { checkOptions } from '../../../src/main/options/options.ts'
 import { withIoPool } from '../../../src/main/threads/io-pool.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 
 const TP = { topicId: randomUUID(), partition: 0 }
 const host = '127.0.0.1'
@@ -149,3 +150,26 @@ for (const notices of ['flush', 'close'] as const) {
     assert.deepEqual(await rescuedKeys(), ['first', 'later'])
   })
 }
+
+test('the log of the only member is rescued too, but not once another voter has joined', async () => {
+  const [port, otherPort] = await freePorts(2)
+  const cluster = onlyMember(port)
+  const alone = await open('data', { cluster })
+  await put(alone, 'first')
+  await alone.close()
+  assert.deepEqual(await rescuedKeys(), ['first'])
+
+  const second = { nodeId: 2, host, port: otherPort }
+  const { clusterId } = alone
+  const both = { members: [...cluster.members, second], replicationFactor: 2 }
+  const stores = await Promise.all([
+    open('data', { clusterId, cluster: { ...cluster, ...both } }),
+    open('second', {
+      clusterId,
+      cluster: { nodeId: 2, listen: { host, port: otherPort }, ...both },
+    }),
+  ])
+  await until(async () => (await stores[1].status()).shards[0].role === 'follower')
+  await Promise.all(stores.map(store => store.close({ abrupt: true })))
+  await assert.rejects(rescuedKeys(), { code: 'INVALID_REQUEST', message: /log of one member/ })
+})
