@@ -6,7 +6,8 @@
  *   cluster/{clusterId}/node/{nodeId}.json
  *   cluster/{clusterId}/checkpoint/{name}.json
  *   cluster/probe-{owner}-{uuid}-{a|b}
- *   cluster/probe-deleting-{clusterId}-{checkpoint}~{epoch}-{createdAt}
+ *   cluster/probe-deleting-{clusterId}-{checkpoint or nothing}~{uuid}
+ *   cluster/probe-{uuid}-delete
  *   cluster/retired-{shard}.json
  *   shard/{shard}/manifest/{epoch}-{version}
  *   shard/{shard}/committed

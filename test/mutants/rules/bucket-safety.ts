@@ -111,4 +111,11 @@ export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
     replacement: '',
     test: [LATE, 'copy of an expired checkpoint'],
   },
+  {
+    rule: 'no cluster is created while a delete of its id may still arrive',
+    file: 'src/main/bootstrap/create-cluster.ts',
+    find: 'await expectNoFence(io, cluster.clusterId)',
+    replacement: '',
+    test: [LATE, 'id stays reserved'],
+  },
 ]

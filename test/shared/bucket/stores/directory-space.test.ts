@@ -3,19 +3,17 @@
  * Method: a directory on a disk whose figures the test sets, or computes from its files.
  */
 import assert from 'node:assert/strict'
-import { readdirSync, statSync } from 'node:fs'
-import fileCalls, { mkdir, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { Metastore, MetastoreError, type ObjectStore } from '../../../../src/index.ts'
-import { DirectoryObjectStore } from '../../../../src/shared/bucket/stores/directory-object-store.ts'
+import { Metastore, type ObjectStore } from '../../../../src/index.ts'
 import {
   DirectorySpace,
   type DiskFigures,
 } from '../../../../src/shared/bucket/stores/directory-space.ts'
 import { clock } from '../../../../src/shared/clock.ts'
+import { smallBucket } from '../../../support/small-bucket.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
-import { TestBucket } from '../../../support/test-bucket.ts'
 
 const [KIB, MIB, GIB] = [2 ** 10, 2 ** 20, 2 ** 30]
 const TP = { topicId: '33333333-3333-4333-8333-333333333333', partition: 0 }
@@ -38,14 +36,7 @@ function admits(figures: DiskFigures, sizeBytes: number): boolean {
 async function onDisk(t: TestContext, sizeBytes: number) {
   const directory = await temporaryDirectory()
   t.after(() => rm(directory, { recursive: true }))
-  const root = join(directory, 'bucket')
-  await mkdir(root)
-  const free = (): number =>
-    readdirSync(root, { recursive: true, encoding: 'utf8' })
-      .map(name => statSync(join(root, name), { throwIfNoEntry: false }))
-      .reduce((left, found) => left - (found?.isFile() ? found.size : 0), sizeBytes)
-  const space = new DirectorySpace(root, () => disk(sizeBytes, free()))
-  return { directory, free, store: new DirectoryObjectStore(root, fileCalls, space) }
+  return { directory, ...(await smallBucket(join(directory, 'bucket'), sizeBytes)) }
 }
 
 test('the reserve grows with the disk, within bounds', () => {
@@ -74,8 +65,8 @@ test('a disk with ample space is rarely measured', t => {
 })
 
 test('concurrent puts leave the reserve free, and metadata may use it', async t => {
-  const { store, free } = await onDisk(t, 400 * KIB)
-  const put = (key: string) => store.put(key, new Uint8Array(80 * KIB))
+  const { bucket, free } = await onDisk(t, 400 * KIB)
+  const put = (key: string) => bucket.inner.put(key, new Uint8Array(80 * KIB))
   await put('object/first')
   const outcomes = await Promise.allSettled([...'abcd'].map(name => put(`object/${name}`)))
   assert.ok(free() >= 100 * KIB, `${free()}`)
@@ -117,17 +108,13 @@ function open(directory: string, objectStore: ObjectStore): Promise<Metastore> {
   })
 }
 
-const FULL = new MetastoreError('UNAVAILABLE', 'full', { details: { isRefusal: true } })
-
 test('a bucket that objects have filled is emptied, also if it then takes no put', async t => {
-  const { directory, free, store: files } = await onDisk(t, 400 * KIB)
-  const bucket = new TestBucket(files)
-  bucket.fail({ method: 'put', body: body => body.length > free() }, FULL)
+  const { directory, free, bucket } = await onDisk(t, 400 * KIB)
   await using store = await open(directory, bucket)
   await fillAndDrop(store)
   assert.ok(free() < 101 * KIB, `${free()}`)
   await store.flush()
-  bucket.fail({ method: 'put' }, FULL)
+  bucket.fail({ method: 'put' })
   await store.collectGarbage()
   assert.deepEqual(await bucket.storedKeys('object/'), [])
 })
