@@ -270,11 +270,6 @@ export class DiskLog {
     return this.#writer.lastTicket
   }
 
-  /** Whether an optional configuration of this size leaves most of the limit to necessary ones. */
-  hasRoomForConfiguration(sizeBytes: number): boolean {
-    return this.#groups.hasRoomForConfiguration(sizeBytes)
-  }
-
   /**
    * Drops the entries up to `index`. After an installed snapshot, `index` may be past the last
    * entry. If the entry at `index` has another term than `term`, the entries after it belong to

@@ -64,11 +64,6 @@ export class GroupTable {
     }
   }
 
-  /** See DiskLog.hasRoomForConfiguration(). */
-  hasRoomForConfiguration(count: number): boolean {
-    return this.#configurationBytes + count < CONFIGURATIONS_BYTES_MAX / 4
-  }
-
   /** Replaces the group's configuration. Keeps `bytes`. */
   setConfiguration(group: number, index: number, bytes: Uint8Array): void {
     const known = this.ensure(group)

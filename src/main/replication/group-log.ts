@@ -235,28 +235,25 @@ export class GroupLog implements LogStorage {
     this.#snapshot = { index, term, data: manifest }
   }
 
-  /**
-   * Cuts off the entries up to `index`. `commit` covers the manifest entry that allows it.
-   * @param manifest takes the place of that entry, if it is cut off too
-   */
-  cut(index: number, commit: number, manifest: Uint8Array = NO_BYTES): void {
+  /** Cuts off the entries up to `index`. `commit` covers the manifest entry that allows it. */
+  cut(index: number, commit: number): void {
     const term = this.term(index)
     if (index < this.firstIndex() || term === undefined) return
     const configuration = this.#configurationAt(index)
     const later = this.#configurations.filter(known => known.index > index)
     this.#configurations = [{ index, configuration }, ...later]
-    this.#writeBase(index, { commit, term, configuration, manifest })
+    this.#writeBase(index, { commit, term, configuration, manifest: NO_BYTES })
     this.#disk.cut(this.#group, index, term)
     this.#forget(index)
   }
 
   /**
-   * Replaces the manifests of a group without rows by the newest one, as a snapshot would. Only a
-   * flush cuts the manifests of compactions, and such a group has nothing to flush.
+   * In a group without rows, cuts off all before the newest manifest. Otherwise only a flush cuts
+   * the manifests of compactions, and such a group has nothing to flush. The newest one stays an
+   * entry, because a start compares only entries with the bucket (bootstrap/expect-same-past.ts).
    * @param applied the last entry that the owner was handed
    */
   cutManifests(applied: number, commit: number): void {
-    const disk = this.#disk
     let index = 0
     for (let at = this.firstIndex(); at <= this.lastIndex(); at++) {
       const kind = this.kind(at)
@@ -264,13 +261,11 @@ export class GroupLog implements LogStorage {
       if (kind === ENTRY_KIND.manifest && at <= applied) index = at
     }
     const installed = this.#snapshot?.data
-    if (index === 0 || installed === undefined) return
-    const isWorthwhile = disk.groupBytes(this.#group) > 2 * installed.length
-    if (!isWorthwhile || !disk.hasRoomForConfiguration(installed.length)) return
-    const [{ term, payload }] = disk.entries(this.#group, index, index + 1, 0)
+    if (index <= this.firstIndex() || installed === undefined) return
+    const [{ payload }] = this.#disk.entries(this.#group, index, index + 1, 0)
     if (!equalBytes(payload, installed)) return
-    this.#snapshot = { index, term, data: installed }
-    this.cut(index, commit, installed)
+    this.offerSnapshot(index, installed)
+    this.cut(index - 1, commit)
   }
 
   #writeBase(

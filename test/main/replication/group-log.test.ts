@@ -260,7 +260,7 @@ test('the manifests of a group without rows give way to the installed one', asyn
   assert.equal(firstAfter(3, 5), 1, 'the rows are still in the log')
   log.cut(1, 2)
   assert.equal(firstAfter(2, 5), 2, 'the newest manifest is not installed yet')
-  assert.equal(firstAfter(3, 5), 6)
+  assert.equal(firstAfter(3, 5), 5)
   assert.deepEqual([log.snapshot()?.index, log.snapshot()?.data], [5, manifests[3]])
   await disk.drained()
   await using again = await openDisk(files.copy().crashPower(() => false))

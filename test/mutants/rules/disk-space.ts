@@ -104,6 +104,13 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     test: MANIFESTS,
   },
   {
+    rule: 'the newest manifest stays an entry of the log',
+    file: 'src/main/replication/group-log.ts',
+    find: 'this.cut(index - 1, commit)',
+    replacement: 'this.cut(index, commit)',
+    test: MANIFESTS,
+  },
+  {
     rule: 'a failed read of a cached table is a miss',
     file: 'src/workers/io/table-fetch.ts',
     find: "  } catch {\n    // An error that is not the disk's",

@@ -70,11 +70,14 @@ async function fill(site: Site, machines: readonly Machine[]): Promise<void> {
   await pauseWriters(site)
 }
 
-/** Writes so many values to shard 0 at once. @returns 'done' or the error, for each */
-async function burst(site: Site, machine: Machine, count: number, sizeBytes = 8000) {
+/** Writes so many values to a shard at once. @returns 'done' or the error, for each */
+async function burst(site: Site, machine: Machine, count: number, sizeBytes = 8000, shard = 0) {
   const outcomes: string[] = []
   machine.host.later(0, () => {
-    const place = { shard: (machine.open as Engine).clusterShards[0], tp: new Uint8Array(TP_BYTES) }
+    const place = {
+      shard: (machine.open as Engine).clusterShards[shard],
+      tp: new Uint8Array(TP_BYTES),
+    }
     const records = new RecordStore('k', () => place, [])
     for (let i = 0; i < count; i++) {
       records.put(PARTITION, `burst ${i}`, new Uint8Array(sizeBytes)).then(
@@ -152,6 +155,28 @@ test('a follower without room is not sent the same rows over and over', () =>
     await site.pass(3000)
     assert.ok(sentBytes() - before < 30 * 8000, `${sentBytes() - before} bytes`)
     setOutage(site, false)
+  }))
+
+test('a node whose idle shard has cut its manifests opens after a crash', () =>
+  play({ nodes: 1, shards: 2 }, async site => {
+    const [machine] = site.members
+    const { clusterNode, disk } = machine.open as Engine
+    for (let tables = 0; tables < 2; tables++) {
+      await burst(site, machine, 1, 100, 1)
+      await site.call(machine, 'flush()', engine => engine.flush(1))
+    }
+    await site.call(machine, 'compact()', engine => engine.compact(1))
+    assert.ok(disk.firstIndex(1) < disk.lastIndex(1))
+    await site.call(machine, 'the cut', async () => clusterNode.node.cutManifests(1))
+    assert.equal(disk.firstIndex(1), disk.lastIndex(1))
+    // The segments with the older manifests must go.
+    shrink(site.members)
+    for (let bursts = 0; bursts < 12; bursts++) {
+      await burst(site, machine, 4)
+      await site.pass(1000)
+    }
+    machine.afflict([{ blow: 'kill', during: 'open', step: 1, afterOpenMs: 0 }])
+    await expectOpen(site)
   }))
 
 test('a cache that has filled the disk gives way to the log', () =>
