@@ -11,9 +11,16 @@ import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { withTranscript } from '../core/failure.ts'
 import { type ChainOutcome, type Scenario, simulateChains } from './simulation.ts'
 
-const PLAIN: Scenario = { nodes: 1, interruptsCreation: false, smallDisks: 'none', episodes: [] }
+const PLAIN: Scenario = {
+  nodes: 1,
+  interruptsCreation: false,
+  smallDisks: 'none',
+  episodes: [],
+  segmentBytes: 65_536,
+}
 /** Nothing but the log takes space, and no full memtable starts a flush. */
 const ONLY_LOG: Scenario = { cacheBytesMax: 0, memtableBytesMax: 1_048_576 }
+const MANY_TABLES: Scenario = { cacheBytesMax: 2 ** 32, memtableBytesMax: 65_536 }
 
 interface Runs {
   readonly count?: number
@@ -30,23 +37,23 @@ function expectRecovery(scenario: Scenario, runs: Runs = {}): Promise<void> {
 }
 
 test('a node that restarts after a failed sync keeps its log through a reboot', () =>
-  expectRecovery({ ...PLAIN, episodes: ['failedSync'] }, { failedBefore: [1, 2, 4] }))
+  expectRecovery({ ...PLAIN, episodes: ['failedSync'] }, { failedBefore: [2, 3] }))
 
 test('a creation that is interrupted again and again leaves one cluster', () =>
   expectRecovery(
     { ...PLAIN, interruptsCreation: true, isSolo: true, hasClusterId: false },
-    { failedBefore: [1, 3, 8], least: { inStarts: 0 } },
+    { failedBefore: [1], least: { inStarts: 0 } },
   ))
 
 test('followers whose logs fill their disks free them', () =>
   expectRecovery(
-    { ...PLAIN, ...ONLY_LOG, nodes: 3, shards: 1, smallDisks: 'all but node 1' },
+    { ...PLAIN, ...ONLY_LOG, nodes: 3, shards: 1, smallDisks: 'all but node 1', burst: 12 },
     { failedBefore: [1] },
   ))
 
 test('a node whose cache fills its disk drops tables', () =>
   expectRecovery(
-    { ...PLAIN, shards: 1, smallDisks: 'all', memtableBytesMax: 65_536, cacheBytesMax: 2 ** 32 },
+    { ...PLAIN, ...MANY_TABLES, shards: 1, smallDisks: 'all', episodes: ['fullDisks'] },
     { failedBefore: [1] },
   ))
 
@@ -57,10 +64,13 @@ test('a node whose log fills its disk frees it, although idle shards have old en
   ))
 
 test('a node starts on a disk that it has filled', () =>
-  expectRecovery({ ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] }, { failedBefore: [2] }))
+  expectRecovery({ ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] }, { failedBefore: [1] }))
 
-test('the writes of short runs reach the bucket', () =>
-  expectRecovery({ ...PLAIN, episodes: ['shortRuns'] }, { failedBefore: [1, 2] }))
+test('short runs that close leave their writes in the bucket', () =>
+  expectRecovery({ ...PLAIN, episodes: ['closedRuns'] }, { failedBefore: [1] }))
+
+test('short runs that are killed ship the writes of earlier ones', () =>
+  expectRecovery({ ...PLAIN, episodes: ['killedRuns'] }, { failedBefore: [2] }))
 
 test('clusters of one, three and five voters recover from any chain of faults', () =>
   expectRecovery(

@@ -24,12 +24,21 @@ import {
   latestOf,
   pauseWriters,
 } from './promises.ts'
-import { DISK_BYTES_MIN, RPO_MS } from './settings.ts'
+import { DISK_SEGMENTS, RPO_MS } from './settings.ts'
 import type { Site } from './site.ts'
+
+export type EpisodeName =
+  | 'restarts'
+  | 'failedSync'
+  | 'fullDisks'
+  | 'closedRuns'
+  | 'killedRuns'
+  | 'join'
+  | 'restore'
 
 /** The small files, the segments of the smallest disk, and a few tables. */
 const FILES_MIN = 16
-/** The writers fill any small disk in this time. */
+/** The writers fill most small disks in this time. */
 const FILL_MS = 6000
 
 /** The founders are interrupted in their first starts. The bucket ends up with one cluster. */
@@ -98,17 +107,17 @@ async function fullDisks(site: Site): Promise<void> {
 }
 
 /** Another program takes the free bytes or inodes of a disk, and never gives them back. */
-function takeFreeSpace({ dice, trace }: Site, { volume, id }: Machine): void {
+function takeFreeSpace({ dice, trace, settings }: Site, { volume, id }: Machine): void {
+  const bytesMin = DISK_SEGMENTS.min * settings.segmentBytes
   if (dice.chance(30)) volume.filesMax = Math.max(FILES_MIN, volume.fileCount)
-  else volume.sizeBytes = Math.min(volume.sizeBytes, Math.max(DISK_BYTES_MIN, volume.usedBytes))
+  else volume.sizeBytes = Math.min(volume.sizeBytes, Math.max(bytesMin, volume.usedBytes))
   trace(() => `node ${id} is left with ${volume.sizeBytes} bytes and ${volume.filesMax} files`)
 }
 
 /** All nodes run a few times, each time too briefly for their first turn to ship the tail. */
-async function shortRuns(site: Site): Promise<void> {
+async function shortRuns(site: Site, blow: Blow): Promise<void> {
   const { dice, members, ledger, queue } = site
   const clusterId = clusterIdOf(site)
-  const blow = dice.pick<Blow>(['close', 'kill', 'power cut'])
   const stopAll = async (): Promise<void> => {
     for (const machine of members) machine.stop(blow)
     await site.until(() => (members.some(({ host }) => host.isUp) ? 'close() hangs' : undefined))
@@ -173,8 +182,17 @@ async function restore(site: Site): Promise<void> {
   site.drawDiskSize(machine)
 }
 
-export const EPISODES = { restarts, failedSync, fullDisks, shortRuns, join, restore } as const
-export type EpisodeName = keyof typeof EPISODES
+function closedRuns(site: Site): Promise<void> {
+  return shortRuns(site, 'close')
+}
+
+function killedRuns(site: Site): Promise<void> {
+  return shortRuns(site, site.dice.pick<Blow>(['kill', 'power cut']))
+}
+
+export const EPISODES: Record<EpisodeName, (site: Site) => Promise<void>> = {
+  ...{ restarts, failedSync, fullDisks, closedRuns, killedRuns, join, restore },
+}
 
 function faultsOfFirstStarts(dice: Dice): Fault[] {
   const faults = Array.from({ length: dice.whole(1, 3) }, () =>

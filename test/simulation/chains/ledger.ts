@@ -15,8 +15,9 @@ import { REFUSALS } from '../nodes/clients.ts'
 import type { Machine } from './machine.ts'
 import type { ChainSettings } from './settings.ts'
 
-/** Between two writes, at most. */
+/** Between two writes, at most. A burst makes the pause so many times as long. */
 const THINK_MS = 60
+/** A node that has so many writes in flight gets no new burst. */
 const IN_FLIGHT_MAX = 4
 const IDLE_SHARD_PERCENT = 3
 const PARTITION = { topicId: '', partition: 0 }
@@ -42,7 +43,7 @@ export class Ledger extends Callers {
   acknowledged = 0
   acknowledgedBytes = 0
   /** The message of the last write that has failed. */
-  lastError = ''
+  lastError = 'they hang'
   readonly #options: LedgerOptions
   readonly #writes: Write[] = []
   readonly #inFlight = new WeakMap<Engine, number>()
@@ -50,7 +51,7 @@ export class Ledger extends Callers {
   readonly #noise: Uint8Array
 
   constructor(options: LedgerOptions) {
-    super(options, THINK_MS)
+    super(options, THINK_MS * options.settings.burst)
     this.#options = options
     this.#noise = Uint8Array.from({ length: 65_536 }, () => options.dice.below(256))
     this.afterThinking(() => this.#writeNext())
@@ -81,11 +82,13 @@ export class Ledger extends Callers {
   }
 
   #writeNext(): void {
-    const { dice, machines } = this.#options
+    const { dice, machines, settings } = this.#options
     const machine = dice.pick(machines())
     const engine = machine.open
     if (engine !== undefined && this.inFlightAt(engine) < IN_FLIGHT_MAX) {
-      machine.host.later(0, () => void this.#write(machine, engine))
+      for (let i = 0; i < settings.burst; i++) {
+        machine.host.later(0, () => void this.#write(machine, engine))
+      }
     }
     this.afterThinking(() => this.#writeNext())
   }

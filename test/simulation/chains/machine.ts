@@ -22,7 +22,7 @@ import type { VirtualTime } from '../nodes/virtual-time.ts'
 import { DiskAccess, type DiskCall } from './disk-access.ts'
 import type { Blow, Fault } from './faults.ts'
 import { OutageBucket } from './outage-bucket.ts'
-import { type ChainSettings, LOG_BYTES_MAX } from './settings.ts'
+import { type ChainSettings, LOG_SEGMENTS } from './settings.ts'
 import type { Surroundings } from './substitutes.ts'
 import { MOUNT_POINT } from './system-calls.ts'
 import { Volume } from './volume.ts'
@@ -157,12 +157,13 @@ export class Machine {
     this.#life = life
     this.#arm(life)
     const { shards, cacheBytesMax, memtableBytesMax } = settings
+    const logBytesMax = LOG_SEGMENTS * settings.segmentBytes
     const checked = checkOptions({
       ...{ dataDir: `${MOUNT_POINT}/data`, objectStore: bucket, logger: this.#logger, ...store },
       ...{
         shards,
         cacheBytesMax,
-        logBytesMax: LOG_BYTES_MAX,
+        logBytesMax,
         workers: 1,
         blockCacheBytesMax: 262_144,
       },

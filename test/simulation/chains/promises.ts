@@ -2,7 +2,7 @@
 import type { RestoreRequest } from '../../../src/main/bootstrap/restore-request.ts'
 import { copyOf } from '../nodes/bucket-inventory.ts'
 import type { Machine } from './machine.ts'
-import { DISK_BYTES_MAX, RPO_MS } from './settings.ts'
+import { DISK_SEGMENTS, RPO_MS } from './settings.ts'
 import type { Site } from './site.ts'
 
 /** The RPO does not cover an upload in flight. */
@@ -24,7 +24,7 @@ export function expectAcknowledged(site: Site, machine: Machine): Promise<void> 
 export async function expectProgress(site: Site): Promise<void> {
   const { ledger, members, settings } = site
   const isSmall = members.some(({ volume }) => Number.isFinite(volume.sizeBytes))
-  const goal = ledger.acknowledgedBytes + (isSmall ? DISK_BYTES_MAX : settings.valueBytesMax)
+  const goal = ledger.acknowledgedBytes + (isSmall ? DISK_SEGMENTS.max : 1) * settings.segmentBytes
   ledger.goOn()
   await site.until(() =>
     ledger.acknowledgedBytes < goal ? `writes do not go on: ${ledger.lastError}` : undefined,

@@ -1,12 +1,10 @@
 /** The cluster of a seed, and the options of its nodes. */
 import type { Dice } from '../../support/dice.ts'
 
-export const SEGMENT_BYTES = 65_536
-/** The smallest disk: a node must make progress on any disk of this size. */
-export const DISK_BYTES_MIN: number = 5 * SEGMENT_BYTES
-export const DISK_BYTES_MAX: number = 8 * SEGMENT_BYTES
-/** No small disk lets the log reach this. A node's reserve for its start is a sixteenth of it. */
-export const LOG_BYTES_MAX: number = 16 * SEGMENT_BYTES
+/** The sizes of small disks, in log segments. A node must make progress on the smallest. */
+export const DISK_SEGMENTS = { min: 5, max: 8 } as const
+/** `logBytesMax`, which no small disk holds. A node's reserve for its start is a sixteenth of it. */
+export const LOG_SEGMENTS = 16
 /** The default of tailIntervalMs. */
 export const RPO_MS = 5000
 
@@ -21,12 +19,16 @@ export interface ChainSettings {
   /** The other shards get a write now and then, which keeps an old segment of the log. */
   readonly busyShards: number
   readonly pageBytes: number
+  /** A log with segments above 64 KiB can fall back to smaller ones. */
+  readonly segmentBytes: number
   /** The nodes whose disks are smaller than the limits of their logs. Node 1 leads shard 0. */
   readonly smallDisks: 'none' | 'some' | 'all but node 1' | 'all'
   /** With small memtables the cache fills a disk, and with large ones the log does. */
   readonly memtableBytesMax: number
   readonly cacheBytesMax: number
   readonly valueBytesMax: number
+  /** So many writes begin together. A large burst is in flight before a full disk can stop it. */
+  readonly burst: number
 }
 
 export function drawSettings(dice: Dice): ChainSettings {
@@ -44,5 +46,7 @@ export function drawSettings(dice: Dice): ChainSettings {
     memtableBytesMax: dice.pick([65_536, 1_048_576]),
     cacheBytesMax: dice.pick([0, 2 ** 32, 2 ** 32]),
     valueBytesMax: dice.pick([6000, 12_000]),
+    burst: dice.pick([1, 1, 12]),
+    segmentBytes: dice.chance(20) ? 131_072 : 65_536,
   }
 }

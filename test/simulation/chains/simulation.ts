@@ -17,7 +17,7 @@ import { Site } from './site.ts'
 
 const DRAWN: readonly EpisodeName[] = [
   ...(['restarts', 'failedSync', 'fullDisks', 'fullDisks', 'fullDisks'] as const),
-  ...(['failedSync', 'shortRuns', 'join', 'restore'] as const),
+  ...(['failedSync', 'closedRuns', 'killedRuns', 'join', 'restore'] as const),
 ]
 
 /** Counts of one run, which show what its seed has covered. */

@@ -12,7 +12,7 @@ import { Tcp } from '../nodes/tcp.ts'
 import { VirtualTime } from '../nodes/virtual-time.ts'
 import { Ledger } from './ledger.ts'
 import { Machine, type MachineOptions } from './machine.ts'
-import { type ChainSettings, DISK_BYTES_MAX, DISK_BYTES_MIN, SEGMENT_BYTES } from './settings.ts'
+import { type ChainSettings, DISK_SEGMENTS } from './settings.ts'
 import { installSubstitutes, type Surroundings } from './substitutes.ts'
 
 const LOOK_MS = 100
@@ -56,7 +56,8 @@ export class Site {
     let uninstall = (): void => {}
     try {
       uninstall = installSubstitutes({
-        ...{ dice: this.dice.fork(), segmentBytesMax: SEGMENT_BYTES, onDefect: this.#onDefect },
+        ...{ dice: this.dice.fork(), onDefect: this.#onDefect },
+        segmentBytesMax: this.settings.segmentBytes,
         surroundings: () => this.#running()?.surroundings as Surroundings,
       })
       await story()
@@ -97,7 +98,8 @@ export class Site {
   drawDiskSize({ volume, id }: Machine): void {
     const isSmall = { none: false, some: this.dice.chance(50), 'all but node 1': id > 1, all: true }
     if (!isSmall[this.settings.smallDisks]) return
-    volume.sizeBytes = Math.max(volume.usedBytes, this.dice.whole(DISK_BYTES_MIN, DISK_BYTES_MAX))
+    const segments = this.dice.between(DISK_SEGMENTS.min, DISK_SEGMENTS.max)
+    volume.sizeBytes = Math.max(volume.usedBytes, Math.floor(segments * this.settings.segmentBytes))
     this.trace(() => `the disk of node ${id} has ${volume.sizeBytes} bytes`)
   }
 
