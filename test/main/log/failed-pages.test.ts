@@ -52,7 +52,8 @@ async function afterTornWrite(hasLeftovers: boolean): Promise<FakeDisk> {
   await log.close()
   const bytes = whole.bytesOf(FIRST).fill(0, tornAt, tornAt + 64)
   if (hasLeftovers) markLeftovers(bytes.fill(0xaa, end))
-  const disk = new FakeDisk()
+  // Each record ends with a page, so the next append does not write the page of a torn record.
+  const disk = new FakeDisk(8)
   disk.place(FIRST, bytes)
   return disk
 }
