@@ -19,6 +19,7 @@ import { FilledStores } from './filled-stores.ts'
 import { runBesideCommits, runBesideMisses } from './mixed-workloads.ts'
 import * as reads from './read-workloads.ts'
 import { Readers } from './readers.ts'
+import { runSteadyState, runSustained, runWideObjects } from './sustained.ts'
 import * as writes from './write-workloads.ts'
 
 const PEERS = [LMDB, ROCKSDB]
@@ -50,7 +51,9 @@ const OTHERS: Record<string, [title: string, run: (context: ScaleContext) => Pro
   partitions: ['Append to many partitions of a shard, per CPU second', writes.runPartitions],
   retention: ['Add and remove extents, per CPU second', writes.runRetention],
   recovery: ['Extents a second that are recovered from the log', writes.runRecovery],
-  sustained: ['Commit with flushes and compactions, per CPU second', writes.runSustained],
+  sustained: ['Commit with flushes and compactions, per CPU second', runSustained],
+  'wide-objects': ['The same with objects of 200 extents, as a busy broker has', runWideObjects],
+  'steady-state': ['The same with retention, which removes an extent for each new one', runSteadyState],
 }
 
 const SIZES_FLAG: Flag<readonly number[]> = {

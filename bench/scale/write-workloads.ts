@@ -3,20 +3,18 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TopicPartition } from '../../src/index.ts'
 import type { Answers } from '../harness/answers.ts'
-import { CPU_US, counted, ownReads, READ_BYTES } from '../harness/counts.ts'
+import { CPU_US, ownReads, READ_BYTES } from '../harness/counts.ts'
 import { callInFlight } from '../harness/in-flight.ts'
 import type { Case, Round } from '../harness/measure.ts'
-import { getU32be, type Metastore } from '../harness/measured-store.ts'
+import type { Metastore } from '../harness/measured-store.ts'
 import { sum } from '../harness/statistics.ts'
 import { atMost, BASELINE } from '../harness/targets.ts'
 import { sized } from '../store/context.ts'
-import { loadPeer, ROCKSDB } from '../store/peers/peers.ts'
-import { settle, untilIdle } from './background.ts'
+import { settle } from './background.ts'
 import type { ScaleContext } from './context.ts'
 import { cpuRound } from './cpu-round.ts'
-import { append, baseOffsetOf, groupsOf, partitionsOf, type Shape } from './extents.ts'
+import { append, baseOffsetOf, groupsOf, partitionsOf } from './extents.ts'
 import { openMetastore } from './filled-stores.ts'
-import { newRows, writeRow } from './peer-rows.ts'
 
 const unit = 'extents'
 
@@ -36,7 +34,7 @@ export async function checkOffsets(
 }
 
 /** Runs the work in a new folder, and removes that afterwards. */
-async function inFolder<T>(
+export async function inFolder<T>(
   context: ScaleContext,
   work: (folder: string) => Promise<T>,
 ): Promise<T> {
@@ -136,58 +134,4 @@ export async function runRecovery(context: ScaleContext): Promise<void> {
     targets: [atMost(detail, 3, 1.2)],
     run: answers => inFolder(context, folder => recover(folder, answers)),
   })
-}
-
-/**
- * Durable commits to a new store of one shard, until its last compaction has ended. A round is long
- * enough for several flushes and compactions, so there is only one unless builds are compared.
- */
-export async function runSustained(context: ScaleContext): Promise<void> {
-  const shape = { partitions: sized(context, 2000, 40), length: sized(context, 1000, 4) }
-  const common = { workload: 'sustained', unit, roundCount: context.hasPeers ? 1 : undefined }
-  const caseOf = (variant: string, work: typeof sustainWaymark): Case => ({
-    ...{ ...common, variant },
-    run: answers => inFolder(context, folder => counted(() => work(folder, shape, answers))),
-  })
-  const peer = { ...caseOf('synced batches of 2000 rows', sustainRocksdb), store: ROCKSDB }
-  await context.measure(
-    caseOf('addObjects of 50 extents', sustainWaymark),
-    ...(context.peers.includes(ROCKSDB) ? [peer] : []),
-  )
-}
-
-async function sustainWaymark(folder: string, shape: Shape, answers: Answers): Promise<Round> {
-  await using store = await openMetastore(folder, { shards: 1 })
-  const groups = groupsOf(store, shape.partitions)
-  const round = await cpuRound(shape.partitions * shape.length, async () => {
-    await append(store, groups, [0, shape.length])
-    await settle(store)
-  })
-  await checkOffsets(store, groups, [0, shape.length], answers)
-  const { flushedBytes, compactedBytes } = (await store.status()).storage
-  const written = { 'MB flushed': flushedBytes / 1e6, 'MB compacted': compactedBytes / 1e6 }
-  return { ...round, details: { ...round.details, ...written } }
-}
-
-/** The rows come in the order of time, as Waymark's do. */
-async function sustainRocksdb(folder: string, shape: Shape, answers: Answers): Promise<Round> {
-  const peer = loadPeer(ROCKSDB, true)
-  const rows = newRows(shape.partitions)
-  let store = await peer.open(folder, true)
-  const round = await cpuRound(shape.partitions * shape.length, async () => {
-    for (let index = 0; index < shape.length; index++) {
-      for (const [partition, row] of rows.entries()) writeRow(row, partition, index)
-      await store.putBatch(rows)
-    }
-    // The binding flushes only when it opens a store.
-    await store.close()
-    store = await peer.open(folder, true)
-    await untilIdle(50)
-  })
-  const [get] = store.gets().filter(call => 'now' in call)
-  for (const { key, value } of rows) {
-    answers.expect(getU32be(get.now(key) ?? key, 0), getU32be(value, 0))
-  }
-  await store.close()
-  return round
 }

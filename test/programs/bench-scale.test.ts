@@ -19,6 +19,7 @@ const CASES = {
   ...{ uniform: 8, hot: 8, sequential: 8, footprint: 2, caller: 4, 'large-cache': 4, growth: 8 },
   ...{ 'hot-shard': 1, timestamps: 1, walks: 4, 'beside-commits': 5, 'beside-misses': 3 },
   ...{ partitions: 2, retention: 2, recovery: 1, sustained: 1, rewritten: 4, paged: 4 },
+  ...{ 'wide-objects': 1, 'steady-state': 1 },
 }
 
 test('the small mode runs every case, and a later run reuses the stores', async t => {

@@ -25,6 +25,16 @@ export interface Scanned {
 
 export type Scan = Call<[from: Buffer, limit: number], Scanned>
 
+/** The cheapest calls for many rows. They copy their arguments, and block the calling thread. */
+export interface BulkWrites {
+  put(key: Buffer, value: Buffer): void
+  delete(key: Buffer): void
+  /** Takes effect at once, and is on disk after the next commit(). */
+  deleteRange(gte: Buffer, lt: Buffer): void
+  /** As putBatch(), for the puts and deletes since the last commit. */
+  commit(): void
+}
+
 export interface KeyValueStore {
   /** The value of the first row at or after a key. */
   seeks(): readonly Read[]
@@ -32,6 +42,8 @@ export interface KeyValueStore {
   scans(): readonly Scan[]
   /** All or nothing; on disk when it is done, if the store was opened so. */
   putBatch(rows: Row[]): Promise<void> | void
+  /** Only RocksDB has them. */
+  readonly bulk?: BulkWrites
   /** Brings all rows into the form in which they stay; what follows is close(). */
   settle(): Promise<void>
   close(): Promise<void>

@@ -5,6 +5,7 @@
  */
 import { join } from 'node:path'
 import {
+  type BulkWrites,
   CACHE_BYTES,
   type Contender,
   type KeyValueStore,
@@ -16,13 +17,23 @@ interface Found {
   rows: Buffer[]
 }
 
+interface Batch {
+  put(key: Buffer, value: Buffer): void
+  write(options: object): Promise<void>
+  _put(key: Buffer, value: Buffer): void
+  _del(key: Buffer): void
+  _writeSync(options: object): void
+  _clear(): void
+}
+
 interface Rocks {
   open(): Promise<void>
   get(key: Buffer): Promise<Buffer>
   _getManySync(keys: Buffer[], options: object): (Buffer | undefined)[]
   querySync(options: object): Found
   iterator(options: object): { _seekSync(key: Buffer): void; _nextvSync(size: number): Found }
-  batch(): { put(key: Buffer, value: Buffer): void; write(options: object): Promise<void> }
+  batch(): Batch
+  _clear(range: object, callback: (error: Error | null) => void): void
   close(): Promise<void>
 }
 
@@ -106,9 +117,27 @@ function storeOf(db: Rocks, isDurable: boolean): KeyValueStore {
       for (const { key, value } of rows) batch.put(key, value)
       return batch.write({ sync: isDurable })
     },
+    bulk: bulkWritesOf(db, isDurable),
     // The binding has no flush: opening again makes tables of what is in the log.
     settle: async () => {},
     close: () => db.close(),
+  }
+}
+
+/** One batch is used again and again, without the checks and encodings of abstract-level. */
+function bulkWritesOf(db: Rocks, sync: boolean): BulkWrites {
+  const batch = db.batch()
+  const onCleared = (error: Error | null): void => {
+    if (error) throw error
+  }
+  return {
+    put: (key, value) => batch._put(key, value),
+    delete: key => batch._del(key),
+    deleteRange: (gte, lt) => db._clear({ gte, lt }, onCleared),
+    commit() {
+      batch._writeSync({ sync })
+      batch._clear()
+    },
   }
 }
 
