@@ -106,8 +106,8 @@ test('packs of deletes keep what is seen, beside snapshots, third sources and cu
       const snapshots = random.below(4) === 0 ? some(2, someSequence) : []
       const below = some(2, () => someRange(random))
       const cuts = some(2, () => someBound(random)).sort(compareBytes)
-      const { version, packRows } = someLayout()
-      const job = { snapshots, below, cuts, tableVersion: version, packRows }
+      const { version = 7, packRows } = someLayout()
+      const job = { snapshots, below, cuts, tableVersion: version, ...(packRows && { packRows }) }
       const bytesMax = random.below(3) === 0 ? 500 + random.below(1500) : undefined
 
       const tables = await compact(files, job, bytesMax)

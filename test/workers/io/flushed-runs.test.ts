@@ -60,9 +60,9 @@ test('a flush by runs writes the bytes that single rows give', async () => {
       const random = new Random(seed)
       const versions = wildRows(random)
       const someSequence = () => versions[random.below(versions.length)].sequence
-      const { version, packRows } = LAYOUTS[random.below(LAYOUTS.length)]
+      const { version = 7, packRows } = LAYOUTS[random.below(LAYOUTS.length)]
       const job: FlushJob = {
-        ...{ ...NAMING, tableVersion: version, packRows },
+        ...{ ...NAMING, tableVersion: version, ...(packRows && { packRows }) },
         lastSequence: random.below(2) === 0 ? someSequence() : Number.MAX_SAFE_INTEGER,
         snapshots: Array.from({ length: random.below(3) }, () => random.below(2) || someSequence()),
       }
