@@ -22,7 +22,7 @@ import { TailShipper } from './tail-shipper.ts'
 
 /** Each attempt retries its requests by itself, so a failure is seldom a passing one. */
 const FAILURES_MAX = 3
-const WAIT_STEP_MS = 100
+const WAIT_STEP_MS = 250
 
 /** This node's last tenure of a shard. */
 interface Duty {
@@ -49,9 +49,13 @@ export class FinalUpload {
     this.#ledOf = ledOf
   }
 
+  /** Whether beginClose() was called. */
+  get isClosing(): boolean {
+    return this.#isClosing
+  }
+
   /** The tenure takes writes. */
   onTenure(shard: LocalShard, tenure: Tenure): void {
-    if (this.#isClosing) return
     const storedSequence = this.#duties.get(shard.number)?.storedSequence ?? 0
     this.#duties.set(shard.number, { shard, tenure, storedSequence })
   }
@@ -63,7 +67,7 @@ export class FinalUpload {
   }
 
   /**
-   * The node accepts no more writes, so later tenures bring no duty.
+   * The node accepts no more writes, and Storage begins no more tenures.
    * @param coveredAt see ClusterView.coveredAt()
    */
   beginClose(coveredAt: (shard: number) => number): void {
@@ -78,13 +82,14 @@ export class FinalUpload {
 
   /**
    * Follows beginClose(). Ends after `uploadOnCloseMs`, or at stop(). report() has its failures.
+   * @param otherWork is waited for within the same time
    * @param whileWaiting is called repeatedly while the upload takes long
    */
-  async run(whileWaiting: () => Promise<void>): Promise<void> {
+  async run(otherWork: Promise<void>, whileWaiting: () => Promise<void>): Promise<void> {
     const { uploadOnCloseMs } = this.#context.options
     const deadline = clock.monotonicMs() + uploadOnCloseMs
     const duties = uploadOnCloseMs > 0 ? [...this.#duties.values()] : []
-    const work = Promise.all(duties.map(duty => this.#upload(duty)))
+    const work = Promise.all([otherWork, ...duties.map(duty => this.#upload(duty))])
     while (!this.#isStopped && clock.monotonicMs() < deadline) {
       if (await waitUntil(Math.min(deadline, clock.monotonicMs() + WAIT_STEP_MS), work)) break
       await whileWaiting()

@@ -113,6 +113,8 @@ export class Storage {
   /** Works for a tenure that has begun to take writes, until it stops. */
   async begin(shard: LocalShard, tenure: Tenure): Promise<void> {
     const { number } = shard
+    // Nodes that close together pass shards around, and none of these tenures commits a row.
+    if (this.finalUpload.isClosing) return
     this.finalUpload.onTenure(shard, tenure)
     await this.#ending.get(number)
     if (this.#isClosed || !tenure.takesWrites || tenure.storage !== undefined) return

@@ -9,7 +9,7 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a closing node ships its tails',
     file: 'src/main/node/engine.ts',
-    find: 'await finalUpload.run(leave)',
+    find: 'await finalUpload.run(this.dataFormat.firstLook, leave)',
     replacement: 'finalUpload.stop()',
     test: [ALONE, 'close() ships all acknowledged writes'],
   },
