@@ -105,7 +105,7 @@ test('a failed shipment rejects, and the next call does not wait for the interva
 
 test('no tail is put, and no call resolves, before the pointer names the manifest that it continues', async () => {
   const source = new Source()
-  const first = await source.open({ uploadOnCloseMs: 50 })
+  const first = await source.open({ uploadOnCloseMs: 0 })
   await first.records('k').put(TP, 'a', bytes('1'))
   source.bucket.plan = ({ key }) => (key.endsWith('/committed') ? 'errorBefore' : null)
   const flush = assert.rejects(first.flush())
