@@ -176,17 +176,14 @@ describe('ownership', () => {
     )
   })
 
-  test('a creation that broke off before its end begins anew', async () => {
+  test('a dataDir that was set back into its creation does not open as an empty store', async () => {
     const given = options()
     const store = await Metastore.open(given)
     await add(store, A, 0, 9)
     await store.close()
-    // As if the process had died before cluster.json was written.
     const path = join(given.dataDir, 'cluster.json')
     await rename(path, `${path}.creating`)
-    const again = await Metastore.open(given)
-    await assert.rejects(again.getOffsets(A), code('MISSING_PARTITION'))
-    await again.close()
+    await assert.rejects(Metastore.open(given), { code: 'CONFLICT', message: /is an older copy/ })
   })
 
   test('a creation with an id of the caller goes on after the bucket has heard of it', async () => {
