@@ -33,8 +33,8 @@ export class Flusher {
   /** Ends the wait for the deletes of transient rows; undefined until the oldest memtable waits. */
   #wait: AbortController | undefined
   /**
-   * When the last flush was committed, by the monotonic clock. Before the first one, it is when this
-   * flusher began, or when the inherited rows began to wait.
+   * When the last flush was committed, by the monotonic clock. Before the first one, it is when
+   * this flusher began, or when the inherited rows began to wait.
    */
   lastFlushAt: number
 

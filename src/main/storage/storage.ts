@@ -57,7 +57,7 @@ export class Storage {
   readonly #schedule: FlushSchedule
   readonly #turns: readonly Loop[]
   #pastRuns: PastRuns | undefined
-  /** The shards whose garbage is to be collected as soon as this node leads them, and until when. */
+  /** The shards that get a round of collection as soon as this node leads them, and until when. */
   #overdue: { readonly shards: Set<number>; readonly until: number } | undefined
   #isClosed = false
 
