@@ -73,6 +73,18 @@ export class ExtentScan {
     this.seekOffset(this.#startOffset)
   }
 
+  /**
+   * As seekFirst(), before a walk forward. Retention mostly cuts a log where an extent begins. Then
+   * one seek in each source finds that extent, and the scan need not turn around.
+   */
+  seekFirstForward(): void {
+    const scan = this.#scan
+    scan.showsDeletes = true
+    scan.seek(keys.extent(this.#tp, this.#startOffset))
+    scan.showsDeletes = false
+    if (!this.valid || this.#isAtDelete || this.#baseOffset !== this.#startOffset) this.seekFirst()
+  }
+
   seekLast(): void {
     this.seekAtOrBefore(Number.MAX_SAFE_INTEGER - 1)
   }

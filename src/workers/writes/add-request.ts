@@ -134,7 +134,7 @@ export class AddRequest {
     return this.objects[this.varints.numbers[extent + EXTENT.object] | 0]
   }
 
-  /** Records are in the order of their partitions, so only the next ones can be this partition's. */
+  /** Records are in the order of their partitions, so only the next ones can match. */
   #hasRecords(): boolean {
     const { view, tpAt } = this
     const { position, end } = this.#records

@@ -13,6 +13,7 @@ import { formatUuid, UUID_BYTES } from '../../../src/codec/uuid.ts'
 import { checkAddObjects } from '../../../src/main/api/add-objects-request.ts'
 import { Router } from '../../../src/main/api/router.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import { rowVisits } from '../../../src/shared/memtable/row-visits.ts'
 import { attempt, objectOf } from '../../../src/shared/reads/read.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
 import {
@@ -37,6 +38,8 @@ class Logs {
   readonly shard: Shard
   /** The next offset of each partition. */
   readonly ends: number[] = []
+  /** Of all writes by write(). */
+  readonly batches: Uint8Array[] = []
 
   constructor() {
     let ids = 0
@@ -52,7 +55,8 @@ class Logs {
 
   write(kind: WriteKind, put: (out: ByteWriter) => void): ByteReader {
     const out = new ByteWriter()
-    this.shard.write(new ByteReader(encodeWrite(kind, undefined, put), 'write'), out)
+    const batch = this.shard.write(new ByteReader(encodeWrite(kind, undefined, put), 'write'), out)
+    if (batch !== undefined) this.batches.push(batch.slice())
     return new ByteReader(out.take(), 'answer')
   }
 
@@ -138,6 +142,41 @@ test('shared truncations give the answers and rows of single ones', () => {
     for (const keys of batches) assert.equal(new Set(keys).size, keys.length)
     assert.deepEqual(shared.rows(), single.rows())
   }
+})
+
+test('a truncation writes the same batch with and without the head of its partition', () => {
+  const random = new Random(11)
+  // A shard that applies the batches of another one has no heads.
+  const [leader, follower] = [new Logs(), new Logs()]
+  let term = 1
+  const starts = [0, 0, 0]
+  for (let round = 0; round < 400; round++) {
+    for (let left = random.below(4); left > 0; left--) {
+      if (random.below(4) === 0) term++
+      leader.append([0, 1, 2], term)
+    }
+    for (const batch of leader.batches.splice(0)) follower.shard.apply(batch, 0, batch.length)
+    // Some offsets are inside an extent, at the end of the log, or past it.
+    const partition = random.below(3)
+    const one = cut(partition, starts[partition] + random.below(20))
+    const outcome = plain(leader.alone(one))
+    assert.equal(outcome, plain(follower.alone(one)))
+    assert.deepEqual(leader.batches.splice(0), follower.batches.splice(0))
+    if (outcome === true) starts[partition] = one.offset
+  }
+})
+
+test('a truncation within a term visits neither the terms nor the last extent', () => {
+  const logs = new Logs()
+  for (let i = 0; i < 10; i++) logs.append([0], i < 8 ? 1 : 2)
+  const visitsOf = (offset: number): number => {
+    const before = rowVisits.count
+    assert.equal(logs.alone(cut(0, offset)), true)
+    return rowVisits.count - before
+  }
+  const [first, second] = [visitsOf(2), visitsOf(4)]
+  // The first one has read both terms.
+  assert.deepEqual([first, second], [4, 2])
 })
 
 test('objects whose ids have the same hash are counted down separately', () => {
