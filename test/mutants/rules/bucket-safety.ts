@@ -26,6 +26,7 @@ export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
     find: 'gap.first === previous?.first && gap.last === previous.last',
     replacement: 'true',
     test: [RESTORES, 'before the listing, partial: false'],
+    isNameComputed: true,
   },
   {
     rule: 'rows that were flushed and never shipped are no gap',
@@ -40,6 +41,7 @@ export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
     find: 'this.#engine.expectCaughtUp()',
     replacement: '',
     test: [REPLICAS, 'opens after the start'],
+    isNameComputed: true,
   },
   {
     rule: 'a replica logs a gap only when it finds it twice',
@@ -68,6 +70,7 @@ export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
     find: '...this.#object(key), IfMatch }',
     replacement: '...this.#object(key) }',
     test: [DELETES, 'on S3, the next'],
+    isNameComputed: true,
   },
   {
     rule: 'files that return with the same ETag get a fence',
