@@ -64,7 +64,10 @@ test('a node whose log fills its disk frees it, although idle shards have old en
   ))
 
 test('a node starts on a disk that it has filled', () =>
-  expectRecovery({ ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] }, { failedBefore: [1] }))
+  expectRecovery(
+    { ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] },
+    { failedBefore: [1, 7] },
+  ))
 
 test('short runs that close leave their writes in the bucket', () =>
   expectRecovery({ ...PLAIN, episodes: ['closedRuns'] }, { failedBefore: [1] }))
