@@ -17,7 +17,7 @@ export const BLOCKS: Blocks = {
     const peers = Object.entries(Object.assign({}, ...heads.map(({ peers }) => peers)))
     const versions = peers.map(peer => peer.join(' ')).join(', ')
     const [{ version, machine }] = heads
-    return `All figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
+    return `Unless a table names another version, its figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
   },
 }
 

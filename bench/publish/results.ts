@@ -5,7 +5,7 @@
 import { type Figure, LIMIT, WAYMARK } from '../harness/measure.ts'
 import { machineText, type SetUp } from '../harness/report.ts'
 import { endsLike } from '../harness/suite.ts'
-import { RUN_NAMES, type RunName } from './runs.ts'
+import { RUN_NAMES, type RunName, STANDALONE_RUNS } from './runs.ts'
 
 export const RESULTS_FILE = 'bench/publish/results.ndjson'
 // biome-ignore format: a list
@@ -90,14 +90,15 @@ export class Results {
     this.#runs.set(run, new RunResults(head, JSON.parse(JSON.stringify(kept, rounded))))
   }
 
-  /** @throws Error unless all runs are there, and of one version and machine */
+  /** @throws Error for a missing run, or if runs that are not standalone differ in their origin */
   all(): AllResults {
     const originOf = (run: RunName): string => {
       const head = this.#runs.get(run)?.head
       return head === undefined ? 'not measured' : `${head.version} on ${head.machine}`
     }
     const origins = new Set(RUN_NAMES.map(originOf))
-    if (origins.size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
+    const shared = RUN_NAMES.filter(run => !STANDALONE_RUNS.includes(run)).map(originOf)
+    if (new Set(shared).size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
       return Object.fromEntries(this.#runs) as AllResults
     }
     const lines = [...origins].map(

@@ -1,8 +1,9 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
   scale:
-    'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks,sustained ' +
+    'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +
     '--svg docs/run/lookups.svg',
+  sustained: 'scale --peers @nxtedition/rocksdb --only sustained,wide-objects,steady-state',
   store:
     'store --rows 100000 --rounds 3 --peers lmdb,classic-level,@nxtedition/rocksdb,etcd ' +
     '--only lookup-memtable,get,scan100,load,commit,commit-cpu,threads,cluster-commit,' +
@@ -21,6 +22,9 @@ export const RUNS = {
 } as const
 
 export type RunName = keyof typeof RUNS
+
+/** These runs can be published alone, because their tables name their own version and machine. */
+export const STANDALONE_RUNS: readonly RunName[] = ['sustained']
 
 export const RUN_NAMES = Object.keys(RUNS) as RunName[]
 

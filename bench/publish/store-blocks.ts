@@ -133,14 +133,25 @@ export const STORE_BLOCKS: Blocks = {
     )
   },
 
-  'commit costs': ({ store, scale }) =>
+  'commit costs': ({ store }) =>
     table(
       ['per second of CPU time', ...BESIDE_BEST],
-      [
-        besideBest(store, 'commits at a light load of 100 a second', 'commit-cpu', '', ' 100 a*'),
-        besideBest(scale, 'extents in sustained commits, with compactions', 'sustained', ''),
-      ],
+      [besideBest(store, 'commits at a light load of 100 a second', 'commit-cpu', '', ' 100 a*')],
     ),
+
+  'sustained commits'({ sustained }) {
+    const rates = table(
+      ['extents per second of CPU time', ...BESIDE_BEST],
+      [
+        besideBest(sustained, 'objects of 50 extents', 'sustained', ''),
+        besideBest(sustained, 'objects of 200 extents', 'wide-objects', ''),
+        besideBest(sustained, 'objects of 200 extents, with retention', 'steady-state', ''),
+      ],
+    )
+    const { version, machine } = sustained.head
+    const origin = `These figures are for version ${version}, on ${machine}.`
+    return `${commands('sustained')}\n\n${rates}\n\n${origin}`
+  },
 
   etcd({ store }) {
     const row = (name: string, workload: string, call: string, theirs: string) => {

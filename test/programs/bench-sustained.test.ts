@@ -1,17 +1,17 @@
 /**
- * Goal: the benchmarks of sustained commits keep working.
- * Method: their small mode, which checks the answers of Waymark, and of RocksDB if that is installed.
+ * Goal: the published run of sustained commits keeps working, and has what its table needs.
+ * Method: its small mode, which checks the answers of Waymark, and of RocksDB if that is installed.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { WAYMARK } from '../../bench/harness/measure.ts'
+import { argumentsOf } from '../../bench/publish/runs.ts'
 import { ROCKSDB } from '../../bench/store/peers/peers.ts'
 import { benchSmall, casesOf } from './bench-program.ts'
 
 test("the small mode has a broker's shapes, each beside RocksDB's ways", async () => {
-  const only = 'sustained,wide-objects,steady-state'
-  const { figures, setUp } = await benchSmall(['scale', '--peers', ROCKSDB, '--only', only])
+  const { figures, setUp } = await benchSmall(argumentsOf('sustained'))
   const own = figures.filter(({ store }) => store === WAYMARK)
   assert.deepEqual(
     own.map(({ workload, variant }) => `${workload}: ${variant}`),

@@ -28,7 +28,13 @@ test('the pages show the recorded figures, each block once', () => {
 test('no page is written from runs of two versions, or without a run', () => {
   const mixed = recorded.replace(/("run":"cold","version":)"[^"]*"/, '$1"0.0.1"')
   assert.throws(() => new Results(mixed).all(), /one version and machine:[\s\S]*\ncold: 0\.0\.1 on/)
-  assert.throws(() => new Results('').all(), /scale,store,.*: not measured/)
+  assert.throws(() => new Results('').all(), /scale,sustained,store,.*: not measured/)
+})
+
+test('a standalone run may be of another version, which its table names', () => {
+  const mixed = recorded.replace(/("run":"sustained","version":)"[^"]*"/, '$1"0.0.1"')
+  const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
+  assert.equal(page.split('for version 0.0.1, on').length, 2)
 })
 
 test('a missing peer and an unknown marker are named', () => {
