@@ -18,14 +18,11 @@ import {
   expectProgress,
   pauseWriters,
 } from '../../simulation/chains/promises.ts'
-import {
-  type ChainSettings,
-  drawSettings,
-  SEGMENT_BYTES,
-} from '../../simulation/chains/settings.ts'
+import { type ChainSettings, drawSettings } from '../../simulation/chains/settings.ts'
 import { Site } from '../../simulation/chains/site.ts'
 import { Dice } from '../../support/dice.ts'
 
+const SEGMENT_BYTES = 65_536
 const PARTITION = { topicId: '', partition: 0 }
 const QUORUM_FULL = /^OVERLOADED.*the disks of too many voters are full/
 
@@ -38,7 +35,8 @@ async function play(
   const all: ChainSettings = {
     ...drawSettings(dice),
     ...{ isSolo: settings.nodes === 1, interruptsCreation: false, smallDisks: 'none' },
-    ...{ shards: 1, busyShards: 1, pageBytes: 4096, valueBytesMax: 6000 },
+    ...{ pageBytes: 4096, valueBytesMax: 6000 },
+    ...{ segmentBytes: SEGMENT_BYTES, shards: 1, busyShards: 1, burst: 1 },
     ...{ memtableBytesMax: 1_048_576, cacheBytesMax: 0, ...settings },
   }
   const site = new Site(dice, all, false)
