@@ -4,7 +4,10 @@ import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
 import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { BUCKET_SAFETY_MUTANTS } from './rules/bucket-safety.ts'
+import { BULK_ROW_MUTANTS } from './rules/bulk-rows.ts'
+import { CHAINED_FAULT_MUTANTS } from './rules/chained-faults.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
+import { COMMIT_SHORTCUT_MUTANTS } from './rules/commit-shortcuts.ts'
 import { CONNECTION_MUTANTS } from './rules/connections.ts'
 import { CROWD_MUTANTS } from './rules/crowds.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
@@ -49,4 +52,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...DISK_SPACE_MUTANTS,
   ...SHORT_RUN_MUTANTS,
   ...START_MUTANTS,
+  ...BULK_ROW_MUTANTS,
+  ...CHAINED_FAULT_MUTANTS,
+  ...COMMIT_SHORTCUT_MUTANTS,
 ]

@@ -69,7 +69,7 @@ export type StoredFiles = Record<string, { sizeBytes: number; base64: string }>
 
 export const CLUSTER_ID = '33333333-3333-4333-8333-333333333333'
 export const CHECKPOINT = 'second-round'
-/** Nothing is flushed, shipped or collected unless a test asks for it. */
+/** Nothing is shipped or collected unless a test asks for it. Overdue rows are still flushed. */
 export const QUIET = { workers: 1, tailIntervalMs: null, garbageIntervalMs: null } as const
 
 export function optionsIn(directory: string, dataDir = 'node'): MetastoreOptions {

@@ -3,7 +3,7 @@
  * puts a value that depends on n into partition n % PARTITIONS, and a small one beside it.
  */
 import assert from 'node:assert/strict'
-import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
+import { Metastore, type MetastoreOptions, type RecordBatchOperation } from '../../../src/index.ts'
 import { noise } from '../../support/random.ts'
 import { nowMs } from './recording.ts'
 
@@ -36,10 +36,10 @@ const CALLS = {
 
   /** @returns when the write was acknowledged */
   async write(nodeId: number, write: Write): Promise<number> {
-    const rows = [
+    const rows: RecordBatchOperation[] = [
       { type: 'put', key: `value ${write.n}`, value: contentOf(write) },
       { type: 'put', key: `twin ${write.n}`, value: Uint8Array.of(1) },
-    ] as const
+    ]
     await storeOf(nodeId).records('k').batch(placeOf(write.n), rows, PATIENT)
     return nowMs()
   },

@@ -8,6 +8,7 @@ export const CONNECTION_MUTANTS: readonly Mutant[] = [
     find: ' && !ELECTION_TYPES.has(type)',
     replacement: '',
     test: ['test/main/net/bypass.test.ts', 'with no security'],
+    isNameComputed: true,
   },
   {
     rule: 'a dialled bypass ends with its main connection',
@@ -15,6 +16,7 @@ export const CONNECTION_MUTANTS: readonly Mutant[] = [
     find: 'this.#link?.close()',
     replacement: '',
     test: ['test/main/net/bypass.test.ts', 'dialled again after close'],
+    isNameComputed: true,
   },
   {
     rule: "the config's address of a member is tried when the stored one fails",

@@ -50,6 +50,7 @@ export const START_MUTANTS: readonly Mutant[] = [
     find: 'await abandonUnfinished(dataDir, io, options, restore.sourceId)',
     replacement: '',
     test: ['test/main/bootstrap/interrupted-starts.test.ts', 'a restore succeeds after'],
+    isNameComputed: true,
   },
   {
     rule: 'a cluster that a node has opened is never given up',
@@ -92,6 +93,7 @@ export const START_MUTANTS: readonly Mutant[] = [
     find: 'guard.checkAtClose = this.check',
     replacement: 'void 0',
     test: ['test/main/bootstrap/copies.test.ts', 'are reported by close'],
+    isNameComputed: true,
   },
   {
     rule: 'making room removes no segment of the log',

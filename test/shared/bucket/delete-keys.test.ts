@@ -61,6 +61,7 @@ function cloud(service: Service): ObjectStore {
     async delete(key) {
       const status = service.delete(key)
       if (status !== undefined) throw new ServiceError(status, CODES[status], '')
+      return 'deleted'
     },
   }
   const place = { scheme: 'gs://', bucket: 'b', prefix: '' }
