@@ -62,9 +62,9 @@ export function installSubstitutes(options: SubstituteOptions): () => void {
     },
     randomInt: (limit: number) => dice.below(limit),
     randomFill: (bytes: Uint8Array, done: (error: null) => void) => {
- fill(bytes)
- setImmediate(() => done(null))
-},
+      fill(bytes)
+      setImmediate(() => done(null))
+    },
   })
   // Its length is part of the size of node.json.
   replace(os, { hostname: () => 'simulated' })
