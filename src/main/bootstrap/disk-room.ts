@@ -9,6 +9,8 @@
  * Invariants
  *  1. Only removals make room, and a removal needs none.
  *  2. Files of the log and of the cache are removed only while neither is open.
+ *  3. The file of the log's next segment goes last. Because it exists, rows may have filled the
+ *     newest segment, and the log then needs that space to elect a leader and to flush.
  */
 import { randomBytes } from 'node:crypto'
 import { mkdir, readdir, stat, unlink, writeFile } from 'node:fs/promises'
@@ -22,7 +24,8 @@ const RESERVE_SHARE = 1 / 16
 const RESERVE_FILES = 4
 /** Cached tables are removed in steps of this size, so that a large cache stays warm. */
 const CACHE_STEP_BYTES = 16777216
-const UNUSED_LOG_FILE = /\.log\.(new|spare)$/
+const SPARE_LOG_FILE = /\.spare$/
+const NEXT_LOG_FILE = /\.log\.new$/
 
 /** Frees some room. @returns false if it had nothing left to remove */
 type Release = () => Promise<boolean>
@@ -49,9 +52,10 @@ export class DiskRoom {
   /** Runs `work`, and retries it on a full disk. The log and the cache must not be open. */
   make<T>(work: () => Promise<T>): Promise<T> {
     return retryWithRoom(work, [
-      () => this.#removeUnusedLogFiles(),
+      () => this.#removeLogFiles(SPARE_LOG_FILE),
       () => this.#removeCachedTables(),
       () => this.#releaseReserve(),
+      () => this.#removeLogFiles(NEXT_LOG_FILE),
     ])
   }
 
@@ -94,10 +98,10 @@ export class DiskRoom {
     return false
   }
 
-  async #removeUnusedLogFiles(): Promise<boolean> {
+  async #removeLogFiles(pattern: RegExp): Promise<boolean> {
     const { log } = this.#directories
     const names = await readdir(log).catch(() => [])
-    const unused = names.filter(name => UNUSED_LOG_FILE.test(name))
+    const unused = names.filter(name => pattern.test(name))
     return (await Promise.all(unused.map(name => removed(join(log, name))))).includes(true)
   }
 

@@ -36,7 +36,7 @@ async function filledDataDir(t: TestContext) {
   return { room, log, reserve, count }
 }
 
-test('make() removes unused log files, then cached tables, and the reserve last', async t => {
+test('make() removes spares, cached tables, the reserve, and the next log file last', async t => {
   const { room, log, count } = await filledDataDir(t)
   const seen: string[] = []
   const work = async (): Promise<void> => {
@@ -44,7 +44,7 @@ test('make() removes unused log files, then cached tables, and the reserve last'
     throw diskFull('EDQUOT')
   }
   await assert.rejects(room.make(work), { code: 'EDQUOT' })
-  assert.equal(seen.join(' '), '4,3,4 2,3,4 2,1,4 2,0,4 2,0,3 2,0,2 2,0,1 2,0,0')
+  assert.equal(seen.join(' '), '4,3,4 3,3,4 3,1,4 3,0,4 3,0,3 3,0,2 3,0,1 3,0,0 2,0,0')
   assert.deepEqual((await readdir(log)).sort(), SEGMENTS)
 })
 

@@ -47,9 +47,16 @@ export const CHAINED_FAULT_MUTANTS: readonly Mutant[] = [
     test: [CHAINS, 'starts on a disk that it has filled'],
   },
   {
+    rule: 'a start removes the next file of the log only as a last resort',
+    file: 'src/main/bootstrap/disk-room.ts',
+    find: 'this.#removeLogFiles(SPARE_LOG_FILE)',
+    replacement: 'this.#removeLogFiles(NEXT_LOG_FILE)',
+    test: [CHAINS, 'the space of its next file'],
+  },
+  {
     rule: 'short runs that close leave their writes in the bucket',
     file: 'src/main/node/engine.ts',
-    find: 'if (uploads) await finalUpload.run(leave)',
+    find: 'if (uploads) await finalUpload.run(this.dataFormat.firstLook, leave)',
     replacement: '',
     test: [CHAINS, 'short runs that close'],
   },

@@ -2,8 +2,8 @@
  * Goal: after the last of a chain of faults, every acknowledged write is there, each node starts
  * without repair, writes go on, and the bucket catches up within the RPO.
  * Method: whole nodes in virtual time on simulated volumes (simulation.ts). Most tests fix a part of
- * the scenario, so that one kind of chain comes with every seed. The seeds in `failedBefore` fail
- * with release 0.8.0, or with a mutant. Seeds of the last test: WAYMARK_CHAIN_SEEDS.
+ * the scenario, so that one kind of chain comes with every seed. The seeds in `failedBefore` have
+ * found a fault, or catch a mutant. Seeds of the last test: WAYMARK_CHAIN_SEEDS.
  * @slow
  */
 import test from 'node:test'
@@ -67,6 +67,12 @@ test('a node starts on a disk that it has filled', () =>
   expectRecovery(
     { ...PLAIN, smallDisks: 'all', episodes: ['fullDisks'] },
     { failedBefore: [1, 7] },
+  ))
+
+test('a start on a full disk leaves the log the space of its next file', () =>
+  expectRecovery(
+    { nodes: 1, shards: 3, smallDisks: 'all', episodes: ['fullDisks', 'failedSync'] },
+    { failedBefore: [900_066] },
   ))
 
 test('short runs that close leave their writes in the bucket', () =>

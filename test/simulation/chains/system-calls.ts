@@ -110,7 +110,8 @@ export class SystemCalls {
   statfs(): object {
     const { sizeBytes, usedBytes, pageBytes, filesMax, fileCount } = this.#volume
     const bavail = Math.floor((sizeBytes - usedBytes) / pageBytes)
-    return { bsize: pageBytes, blocks: sizeBytes / pageBytes, bavail, ffree: filesMax - fileCount }
+    const inodes = { files: filesMax, ffree: filesMax - fileCount }
+    return { bsize: pageBytes, blocks: sizeBytes / pageBytes, bavail, ...inodes }
   }
 
   exists(path: string): boolean {
