@@ -17,6 +17,7 @@ import { writeDurably } from '../../shared/files/durable-file.ts'
 import { whenMissing } from '../../shared/files/when-missing.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
 import { Slots } from '../base/slots.ts'
+import { type DiskRoom, lacksRoom } from '../bootstrap/disk-room.ts'
 import { isSameAddress, type Member } from '../net/options.ts'
 
 const FORMAT = 'waymark-members'
@@ -34,8 +35,11 @@ export interface MemberList {
 export type KnownMembers = Pick<MemberBook, 'list' | 'adopt'> &
   Partial<Pick<MemberBook, 'close' | 'fallbacks'>>
 
+type Room = Pick<DiskRoom, 'borrow'>
+
 export class MemberBook {
   readonly #dataDir: string
+  readonly #room: Room
   readonly #configured: readonly Member[]
   #list: MemberList
   readonly #writes = new Slots(1)
@@ -43,18 +47,31 @@ export class MemberBook {
   /** Called with each list that replaces this node's. */
   onChange: ((members: readonly Member[]) => void) | undefined
 
-  private constructor(dataDir: string, list: MemberList, configured: readonly Member[]) {
+  private constructor(
+    dataDir: string,
+    room: Room,
+    list: MemberList,
+    configured: readonly Member[],
+  ) {
     this.#dataDir = dataDir
+    this.#room = room
     this.#configured = configured
     this.#list = list
   }
 
-  /** @throws CORRUPTION for a file that cannot be understood */
-  static async open(dataDir: string, initial: readonly Member[]): Promise<MemberBook> {
+  /**
+   * @param room lets the members change on a full disk, which may be the reason for the change
+   * @throws CORRUPTION for a file that cannot be understood
+   */
+  static async open(
+    dataDir: string,
+    initial: readonly Member[],
+    room: Room = { borrow: work => work() },
+  ): Promise<MemberBook> {
     const path = join(dataDir, FILE)
     const bytes = await readFile(path).catch(whenMissing(undefined))
     const list = bytes === undefined ? { change: 0, members: initial } : decodeMembers(bytes, path)
-    return new MemberBook(dataDir, list, initial)
+    return new MemberBook(dataDir, room, list, initial)
   }
 
   get list(): MemberList {
@@ -80,7 +97,7 @@ export class MemberBook {
     return true
   }
 
-  /** A write that waits for the end of a shortage gives up. */
+  /** A write that waits for space, or for the end of a shortage, gives up. */
   close(): void {
     this.#isClosed = true
   }
@@ -88,9 +105,9 @@ export class MemberBook {
   async #write(bytes: Uint8Array): Promise<void> {
     for (;;) {
       try {
-        return await writeDurably(this.#dataDir, FILE, bytes)
+        return await this.#room.borrow(() => writeDurably(this.#dataDir, FILE, bytes))
       } catch (error) {
-        if (!isShortage(error)) throw error
+        if (!isShortage(error) && !lacksRoom(error)) throw error
         await sleep(SHORTAGE_PAUSE_MS, { ref: false })
         if (this.#isClosed) throw error
       }

@@ -1,6 +1,7 @@
 /** What a node knows of the members when it starts, and the order of its shards that follows. */
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
 import type { Logger } from '../base/logger.ts'
+import type { DataDir } from '../bootstrap/data-dir.ts'
 import { MemberBook } from '../cluster/member-book.ts'
 import { Racks } from '../cluster/racks.ts'
 import { standbyLog } from '../cluster/standby.ts'
@@ -18,11 +19,11 @@ export interface Membership {
 /** @throws CORRUPTION for a members.json that cannot be understood */
 export async function openMembership(
   { cluster, logger }: CheckedOptions,
-  dataDir: string,
+  { path: dataDir, room }: DataDir,
   shards: number,
 ): Promise<Membership> {
   const nodeId = cluster?.nodeId ?? SOLO_NODE_ID
-  const book = await MemberBook.open(dataDir, cluster?.members ?? [])
+  const book = await MemberBook.open(dataDir, cluster?.members ?? [], room)
   book.onChange = standbyLog(nodeId, shards, logger)
   book.onChange(book.list.members)
   warnOfFallbacks(book, logger)

@@ -102,7 +102,7 @@ export async function openNodeWorld(
   const world = await openWorld(options, { restore }, async (dataDir, io) => {
     const opened = await openCluster(options, dataDir, io, restore)
     const shards = opened.cluster.shards.length
-    const { shardOrder, ...network } = await openMembership(options, dataDir.path, shards)
+    const { shardOrder, ...network } = await openMembership(options, dataDir, shards)
     return { ...opened, shardOrder, network }
   })
   const shortage = memoryWarning(options, world.cluster.shards.length, memoryLimitBytes())

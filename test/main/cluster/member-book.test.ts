@@ -9,6 +9,7 @@ import { afterEach, beforeEach, test } from 'node:test'
 import { isNewerList, MemberBook } from '../../../src/main/cluster/member-book.ts'
 import type { Member } from '../../../src/main/net/options.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 
 const member = (nodeId: number, host = 'h'): Member => ({ nodeId, host, port: 4100 })
 const FOUNDERS = [member(1), member(2)]
@@ -54,4 +55,15 @@ test('of two changes made at once all take the same one', async () => {
 test('lists from options are never newer: each node may know the others by other addresses', () => {
   const [one, two] = ['a', 'b'].map(host => ({ change: 0, members: [member(1, host)] }))
   assert.ok(!isNewerList(one, two) && !isNewerList(two, one))
+})
+
+test('a change borrows room on a full disk, and waits if that is not enough', async () => {
+  let attempts = 0
+  const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' })
+  const book = await MemberBook.open(directories[0], FOUNDERS, {
+    borrow: work => (++attempts < 3 ? Promise.reject(full) : work()),
+  })
+  // The pauses between the attempts keep no process alive.
+  await Promise.all([book.adopt({ change: 1, members: [member(1)] }), until(() => attempts === 3)])
+  assert.equal((await openBooks())[0].list.change, 1)
 })

@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { whyStandby } from '../../../src/main/cluster/standby.ts'
+import { DataDir } from '../../../src/main/bootstrap/data-dir.ts'
 import { openMembership } from '../../../src/main/node/membership.ts'
 import { checkOptions } from '../../../src/main/options/options.ts'
 import { candidatesOf, preferredLeader } from '../../../src/main/replication/placement.ts'
@@ -38,7 +39,8 @@ test('a node logs when it starts as a standby, and when the members change that'
     cluster: { nodeId: 4, listen, members: membersOf(1, 2, 3, 4) },
     logger: { ...SILENT, info: (_, message) => lines.push(message) },
   })
-  const { book } = await openMembership(options, dataDir, 3)
+  const opened = await DataDir.open(dataDir)
+  const { book } = await openMembership(options, opened, 3).finally(() => opened.close())
   assert.match(lines[0], /no shard, because the cluster has 4 members and only 3 shards\. .*\.md$/)
   await book.adopt({ change: 1, members: membersOf(1, 2, 3, 4, 5) })
   assert.equal(lines.length, 1)
