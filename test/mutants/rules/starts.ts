@@ -98,8 +98,8 @@ export const START_MUTANTS: readonly Mutant[] = [
   {
     rule: 'making room removes no segment of the log',
     file: 'src/main/bootstrap/disk-room.ts',
-    find: 'UNUSED_LOG_FILE.test(name)',
+    find: 'pattern.test(name)',
     replacement: 'name',
-    test: ['test/main/bootstrap/disk-room.test.ts', 'removes unused log files'],
+    test: ['test/main/bootstrap/disk-room.test.ts', 'the next log file last'],
   },
 ]
