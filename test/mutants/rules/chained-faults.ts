@@ -1,4 +1,4 @@
-/** A node recovers from a fault that follows another one. Whole nodes show each of these rules. */
+/** A node recovers from a fault that follows another one. */
 import type { Mutant } from '../mutant.ts'
 
 const CHAINS = 'test/simulation/chains/chains.test.ts'
@@ -52,6 +52,13 @@ export const CHAINED_FAULT_MUTANTS: readonly Mutant[] = [
     find: 'this.#removeLogFiles(SPARE_LOG_FILE)',
     replacement: 'this.#removeLogFiles(NEXT_LOG_FILE)',
     test: [CHAINS, 'the space of its next file'],
+  },
+  {
+    rule: 'a disk without free inodes has no space for the next files of the log',
+    file: 'src/shared/system/free-space.ts',
+    find: 'ffree < FREE_INODES_MIN',
+    replacement: 'false',
+    test: ['test/shared/system/free-space.test.ts', 'only while inodes are free'],
   },
   {
     rule: 'short runs that close leave their writes in the bucket',

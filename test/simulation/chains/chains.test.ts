@@ -84,5 +84,9 @@ test('short runs that are killed ship the writes of earlier ones', () =>
 test('clusters of one, three and five voters recover from any chain of faults', () =>
   expectRecovery(
     {},
-    { count: seedCount('WAYMARK_CHAIN_SEEDS', 15), least: { faults: 2, inStarts: 1 } },
+    {
+      count: seedCount('WAYMARK_CHAIN_SEEDS', 15),
+      failedBefore: [46_013_856, 88_432_252],
+      least: { faults: 2, inStarts: 1 },
+    },
   ))
