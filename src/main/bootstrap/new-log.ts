@@ -5,6 +5,7 @@
 import { encodeManifest, type Manifest } from '../../codec/bucket/manifest.ts'
 import { setBatchShard } from '../../codec/row-batch.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
+import { isThrowaway } from '../../shared/system/throwaway.ts'
 import { DiskLog } from '../log/disk-log.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { CheckedOptions } from '../options/options.ts'
@@ -29,9 +30,10 @@ export async function writeNewLog(
   { logDirectory }: DataDir,
   { logger }: CheckedOptions,
 ): Promise<void> {
+  // With 'os', only close() would sync the log, and it reports no failure.
+  const durability = isThrowaway(logDirectory) ? 'os' : 'fsync'
   const log = await DiskLog.open({
-    // With 'os', only close() would sync the log, and it reports no failure.
-    ...{ directory: logDirectory, durability: 'fsync', logger },
+    ...{ directory: logDirectory, durability, logger },
     onFatal: error => logger.error({ err: error }, 'the new log failed'),
   })
   try {

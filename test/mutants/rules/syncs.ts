@@ -62,7 +62,8 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     rule: 'members.json is written durably',
     file: 'src/main/cluster/member-book.ts',
     find: 'writeDurably(this.#dataDir, FILE,',
-    replacement: "(await import('node:fs')).writeFileSync(join(this.#dataDir, FILE),",
+    replacement:
+      "process.getBuiltinModule('node:fs').promises.writeFile(join(this.#dataDir, FILE),",
     test: ['test/store/recovery/syncs.test.ts', 'the files of a dataDir'],
   },
   {
@@ -88,8 +89,8 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a restored log is durable before its dataDir counts',
-    file: 'src/main/bootstrap/new-log.ts',
-    find: "durability: 'fsync'",
+    find: "isThrowaway(logDirectory) ? 'os' : 'fsync'",
+    replacement: "'os'",
     replacement: "durability: 'os'",
     test: ['test/store/recovery/syncs.test.ts', 'a restored log does not rely on'],
   },
