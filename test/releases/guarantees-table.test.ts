@@ -128,6 +128,12 @@ const GUARANTEES: Record<string, [since: string, ...tests: string[]]> = {
     '0.4.0',
     'store/read-costs/walks: no page grows with the log',
   ],
+  'Complete after `close()`': [
+    '0.9.0',
+    'store/final-upload: close() ships all acknowledged writes, also those in flight at the call',
+    'store/final-upload: close() resolves when the bucket hangs or fails, and tells what is missing',
+    'store/cluster/final-upload: under load leave all acknowledged writes in the bucket',
+  ],
 }
 
 const MIB = 1024 * 1024
@@ -148,6 +154,7 @@ const DEFAULTS = {
   '0.4.0': { repeatSlowRequests: true },
   '0.5.0': { writeOrder: 'shard' },
   '0.6.0': { readOrder: 'shard' },
+  '0.9.0': { uploadOnCloseMs: 5000 },
 }
 
 test('each guarantee has tests that exist', () => {
