@@ -142,7 +142,9 @@ test('60 000 puts of 1 kB at once succeed when they wait for their turn', async 
   const store = await Metastore.open(options({ overload: 'wait' }))
   const records = store.records('k')
   const value = new Uint8Array(1000)
-  const puts = Array.from({ length: PUTS }, (_, i) => records.put(TP, `${i}`, value))
+  // The default of 10 s would assert that the machine writes 6 MB a second.
+  const patient = { timeoutMs: 600_000 }
+  const puts = Array.from({ length: PUTS }, (_, i) => records.put(TP, `${i}`, value, patient))
   // Of one caller who does not want to wait.
   const impatient = records.put(TP, 'last', value, { overload: 'fail' })
   await assert.rejects(impatient, { code: 'OVERLOADED' })
