@@ -86,7 +86,7 @@ test('clusters of one, three and five voters recover from any chain of faults', 
     {},
     {
       count: seedCount('WAYMARK_CHAIN_SEEDS', 15),
-      failedBefore: [46_013_856, 88_432_252],
+      failedBefore: [46_013_856, 316_598_931, 88_432_252],
       least: { faults: 2, inStarts: 1 },
     },
   ))

@@ -180,7 +180,7 @@ export class SystemCalls {
 }
 
 function inner(path: string): string {
-  return path.slice(MOUNT_POINT.length + 1)
+  return path.slice(MOUNT_POINT.length + 1).replace(/\/$/, '')
 }
 
 function asFile(entry: Entry): FakeInode {
