@@ -154,7 +154,7 @@ test('every public call is counted', async () => {
   const others = new Set([
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
     ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share', 'addTransientRecords'],
-    ...['founders', 'preferredLeaderOf', 'preferredVotersOf', 'isInSync'],
+    ...['founders', 'preferredLeaderOf', 'preferredVotersOf', 'isInSync', 'isOverdue'],
     ...['setReplicaNote', 'replicaNoteOf', 'setTrafficSource', 'trafficOfMembers'],
     // As a watch, it waits for other calls: its time would say nothing about the store.
     'waitForSequence',
