@@ -89,9 +89,9 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a restored log is durable before its dataDir counts',
+    file: 'src/main/bootstrap/new-log.ts',
     find: "isThrowaway(logDirectory) ? 'os' : 'fsync'",
     replacement: "'os'",
-    replacement: "durability: 'os'",
     test: ['test/store/recovery/syncs.test.ts', 'a restored log does not rely on'],
   },
   {
