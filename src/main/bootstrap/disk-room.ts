@@ -1,6 +1,7 @@
 /**
  * Finds room in a dataDir for the few writes that a start cannot do without, such as node.json. A
  * node on a full disk must start, because only a running node can truncate its log.
+ * A running log borrows from the reserve too, when its truncations need a new segment.
  *
  * Room comes from files that nothing relies on: unused files of the log, cached tables, and the
  * reserve. The reserve is a few files in reserve/ that only hold bytes and inodes. It is released
@@ -69,7 +70,7 @@ export class DiskRoom {
     try {
       return await retryWithRoom(work, [release])
     } finally {
-      if (hasBorrowed) await this.#refill()
+      if (hasBorrowed) await this.refill()
     }
   }
 
@@ -78,11 +79,11 @@ export class DiskRoom {
     if (isThrowaway(this.#directories.reserve)) return
     const sizeBytes = Math.min(RESERVE_BYTES_MAX, logBytesMax * RESERVE_SHARE)
     this.#fileBytes = Math.ceil(sizeBytes / RESERVE_FILES)
-    await this.#refill()
+    await this.refill()
   }
 
-  /** Nothing is synced: the next start refills what a power cut has lost. */
-  async #refill(): Promise<void> {
+  /** Never rejects. Nothing is synced: the next start refills what a power cut has lost. */
+  async refill(): Promise<void> {
     if (this.#fileBytes === 0) return
     await mkdir(this.#directories.reserve, { mode: 0o700 }).catch(() => {})
     // Zeros would take no room on a file system that compresses.

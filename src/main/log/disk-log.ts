@@ -31,7 +31,7 @@ import { GroupTable } from './group-table.ts'
 import { type LogFiles, type LogLogger, openLogFiles, settled } from './log-files.ts'
 import { recoverSegments } from './recovery.ts'
 import { type Segment, SegmentTable } from './segment.ts'
-import { mayRepeatSync, type Schedule } from './segment-pipeline.ts'
+import { mayRepeatSync, type Schedule, type SpareSpace } from './segment-pipeline.ts'
 import { SegmentSizes, segmentBytesFor } from './segment-sizes.ts'
 import { SegmentWriter } from './segment-writer.ts'
 import { SpareSegments } from './spare-segments.ts'
@@ -54,6 +54,7 @@ export interface DiskLogOptions {
   readonly logger?: LogLogger
   /** Called once, with UNAVAILABLE, when the log has failed and every later append will throw. */
   readonly onFatal: (error: Error) => void
+  readonly spareSpace?: SpareSpace | undefined
   /** Default: the real disk. */
   readonly files?: LogFiles
   /** Default: a timer that does not keep the process alive. */
@@ -132,6 +133,7 @@ export class DiskLog {
       const writer = await SegmentWriter.start({
         ...{ files, segments, spares, durability, logger },
         sizes: new SegmentSizes(segmentBytesMax),
+        spareSpace: options.spareSpace,
         schedule: options.schedule ?? scheduleTimer,
         baseState: () => groups.all(),
         onProgress: () => log.#progressed(),

@@ -14,7 +14,9 @@
  * no memory. Any other error ends the log.
  *
  * A failed step 1 keeps no bytes. It tries smaller files if the log could not go on otherwise: when
- * it has no older segment to remove, or has used half of its reserve (segment-sizes.ts).
+ * it has no older segment to remove, or has used half of its reserve (segment-sizes.ts). When all of
+ * the reserve is used, the waiting records may be the truncations that free the disk. Their segment
+ * then borrows the space that the dataDir keeps for emergencies.
  */
 import { markLeftovers, segmentName } from '../../codec/log/segment-header.ts'
 import { backoffMs } from '../../shared/backoff.ts'
@@ -30,6 +32,14 @@ const RETRY_MS_MAX = 2000
 /** Runs the task once, after a delay; returns what cancels it. Must not keep the process alive. */
 export type Schedule = (task: () => void, delayMs: number) => () => void
 
+/** Space on the log's disk that is kept for emergencies. */
+export interface SpareSpace {
+  /** Runs `work`, and gives it that space if the disk is full. */
+  borrow<T>(work: () => Promise<T>): Promise<T>
+  /** Takes the space back, as far as it is free. Never rejects. */
+  refill(): Promise<void>
+}
+
 export interface SegmentPipelineOptions {
   readonly files: LogFiles
   readonly segments: SegmentTable
@@ -38,6 +48,7 @@ export interface SegmentPipelineOptions {
   readonly sizes: SegmentSizes
   readonly schedule: Schedule
   readonly logger: LogLogger | undefined
+  readonly spareSpace?: SpareSpace | undefined
   /** Called each time that the disk has no room for a file of this size. */
   readonly onDiskFull: (sizeBytes: number) => void
 }
@@ -66,6 +77,7 @@ export class SegmentPipeline {
   #isBusy = false
   #isStopped = false
   #isFull = false
+  #hasBorrowed = false
   #failures = 0
   #cancelRetry: (() => void) | null = null
 
@@ -164,7 +176,7 @@ export class SegmentPipeline {
   /** Begins the next step if there is one. Call it whenever a segment has grown. */
   advance(): void {
     if (this.#isBusy || this.#isStopped || this.isWaiting) return
-    const step = this.#nextStep()
+    const step = this.#nextStep() ?? this.#giveBack()
     if (step === null) {
       this.#endFull()
       return
@@ -183,13 +195,29 @@ export class SegmentPipeline {
     if (blank !== null && this.#due !== null) return this.#nameBlank(this.#due)
     if (newest.file === null) {
       const next = segments.all().find(({ file }) => file === null) ?? newest
-      return blank === null ? this.#makeBlank(next.sequence, next.sizeBytes) : null
+      return blank === null ? this.#makeAwaitedBlank(next) : null
     }
     const isDue = newest.end > newest.sizeBytes / 2 || newest.sizeBytes < sizes.first
     const askedBytes = Math.max(this.#neededBytes, this.#wantedBytes)
     if (!isDue && askedBytes === 0) return null
     const neededBytes = Math.max(askedBytes, sizes.first)
     return this.blankBytes < neededBytes ? this.#makeNextBlank(neededBytes) : null
+  }
+
+  /** Makes the file of a segment that has records already. */
+  #makeAwaitedBlank({ sequence, sizeBytes }: Segment): Promise<void> {
+    const { spareSpace, sizes } = this.#options
+    const make = (): Promise<void> => this.#makeBlank(sequence, sizeBytes)
+    if (spareSpace === undefined || !this.#isFull || sizeBytes > sizes.first) return make()
+    this.#hasBorrowed = true
+    return spareSpace.borrow(make)
+  }
+
+  /** Returns borrowed space, once the log has all the files that it needs. */
+  #giveBack(): Promise<void> | null {
+    if (!this.#hasBorrowed || this.#options.segments.newest.file === null) return null
+    this.#hasBorrowed = false
+    return this.#options.spareSpace?.refill() ?? null
   }
 
   /** @throws the error of a full disk, also when it has made a file below `neededBytes` */

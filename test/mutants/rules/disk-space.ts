@@ -119,4 +119,11 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     test: ['test/store/space/cache-errors.test.ts', 'EIO from fstatSync'],
     isNameComputed: true,
   },
+  {
+    rule: 'a log without reserve borrows the spare space of the dataDir',
+    file: 'src/main/log/segment-pipeline.ts',
+    find: 'return spareSpace.borrow(make)',
+    replacement: 'return make()',
+    test: ['test/simulation/chains/chains.test.ts', 'borrows the space for its truncations'],
+  },
 ]

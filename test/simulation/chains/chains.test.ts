@@ -75,6 +75,9 @@ test('a start on a full disk leaves the log the space of its next file', () =>
     { failedBefore: [900_066] },
   ))
 
+test('a log that has used up its reserve borrows the space for its truncations', () =>
+  expectRecovery({}, { count: 0, failedBefore: [1_070_105_507] }))
+
 test('short runs that close leave their writes in the bucket', () =>
   expectRecovery({ ...PLAIN, episodes: ['closedRuns'] }, { failedBefore: [1] }))
 
