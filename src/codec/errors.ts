@@ -108,7 +108,14 @@ export interface ErrorDetails {
     readonly oldestTimestamp?: number
     readonly shard?: number
   }
+  /** The offsets of the log, in an entry of planFetch(). */
+  OUT_OF_RANGE: {
+    readonly startOffset?: number
+    readonly nextOffset?: number
+  }
   CONFLICT: {
+    /** The object of an append() is committed, but the call cannot get its result. */
+    readonly isCommitted?: true
     /** Where the logs end whose new extents began elsewhere. */
     readonly correctedNextOffsets?: {
       topicPartition: { topicId: string; partition: number }

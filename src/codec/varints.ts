@@ -98,6 +98,14 @@ export class DecodedVarints {
   }
 }
 
+/** @throws CORRUPTION */
+export function skipVarints(reader: ByteReader, count: number): void {
+  const { bytes, position, end } = reader
+  let at = position
+  for (let left = count; left > 0 && at <= end; at++) left -= (bytes[at] >> 7) ^ 1
+  reader.need(at - position)
+}
+
 function badVarint({ what }: ByteReader, offset: number): Error {
   return corruption(`${what} holds a bad varint at ${offset}`, { offset })
 }

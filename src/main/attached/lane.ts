@@ -33,7 +33,7 @@ import { notConfirmed } from '../shard/not-leading.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
 import { type ReadOrder, WritesUnderWay } from '../shard/writes-under-way.ts'
 import type { SentLimits } from '../sharing/messages.ts'
-import { indeterminate, unanswered } from '../threads/calls.ts'
+import { indeterminate, settlesDoubt, unanswered } from '../threads/calls.ts'
 import type { RingLink } from '../threads/ring-link.ts'
 import type { AttachedRows } from './attached-rows.ts'
 import type { LaneCall } from './lane-call.ts'
@@ -293,7 +293,11 @@ export class Lane {
     if (call.isWrite) this.writes.remove(call)
     if (this.#end === undefined) this.#room.giveBack(call.bytes.length)
     if (!(outcome instanceof Error)) call.resolve(outcome)
-    else if (outcome instanceof MetastoreError && !outcome.retryable && outcome.code !== 'CLOSED') {
+    else if (
+      outcome instanceof MetastoreError &&
+      settlesDoubt(outcome) &&
+      outcome.code !== 'CLOSED'
+    ) {
       call.reject(outcome)
     } else call.reject(call.doubt ?? outcome)
   }

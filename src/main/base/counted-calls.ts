@@ -12,6 +12,7 @@ export const CALL_NAMES: readonly string[] = [
   ...['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints', 'deleteCheckpoint'],
   ...['transferLeadership', 'changeMembers', 'shipTail', 'sourceOf', 'relatives'],
   ...['partlyUsedSince', 'listPartlyUsed', 'catchUp', 'readBarrier'],
+  ...['newObjectId', 'append', 'planFetch'],
 ]
 
 /** Counts the rows in a call's first two arguments, which the call may have rejected. */
@@ -27,6 +28,8 @@ export const ROWS_OF: Readonly<Record<string, RowsOf | undefined>> = {
   getCompactionInfo: lengthOf,
   getLevelingInfo: lengthOf,
   addObjects: extentsOf,
+  append: request => lengthOf((request as { batches?: unknown } | undefined)?.batches),
+  planFetch: lengthOf,
   'records.getMany': lengthOfSecond,
   'records.hasMany': lengthOfSecond,
   'records.batch': lengthOfSecond,
@@ -62,11 +65,12 @@ export const PARTITIONS_OF: Readonly<Record<string, [CallKind, PartitionsOf] | u
       ...['getOffsets', 'getSize', 'findByOffset', 'findByOffsets', 'findByOffsetsInto'],
       ...['findByTimestamp', 'getOffsetForBytes', 'getTermForOffset', 'getEndOffsetForTerm'],
       ...['listExtents', 'getCompactionInfo', 'getLevelingInfo', 'records.get', 'records.getSync'],
-      ...['records.getMany', 'records.hasMany', 'records.page'],
+      ...['records.getMany', 'records.hasMany', 'records.page', 'planFetch'],
     ].map(call => [call, ['reads', itself]]),
   ),
   findByOffsetSync: ['reads', (_, target) => target],
   addObjects: ['writes', inField('terms')],
+  append: ['writes', inField('batches')],
   replaceObjects: ['writes', inField('expectedEpochs')],
   compactObjects: ['writes', inField('updates')],
   commitCompaction: ['writes', inField('updates')],

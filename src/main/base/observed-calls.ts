@@ -25,7 +25,7 @@ import { LATENCY, OUTCOMES, type ThreadCounts } from './thread-counts.ts'
 
 /** Calls that a broker makes thousands of times a second. */
 const FREQUENT: ReadonlySet<string> = new Set([
-  ...['addObjects', 'findByOffset', 'findByOffsetSync'],
+  ...['newObjectId', 'append', 'addObjects', 'findByOffset', 'findByOffsetSync'],
   ...['records.get', 'records.getSync', 'records.batch'],
 ])
 const TIMED_ONE_IN = 32

@@ -3,6 +3,7 @@
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { ObservedCalls } from '../base/observed-calls.ts'
+import { OpenWaits } from '../base/open-waits.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
 import type { ThreadCounts } from '../base/thread-counts.ts'
 import { asOpenError } from '../bootstrap/data-dir.ts'
@@ -41,6 +42,7 @@ export abstract class Instance<W extends World> {
   readonly transfers: ObjectTransfers
   readonly calls: ObservedCalls
   readonly steps: SteppedCalls = new SteppedCalls()
+  readonly waits: OpenWaits = new OpenWaits()
   readonly world: W
   readonly threads: ShardThreads
   protected failure: MetastoreError | undefined
@@ -181,6 +183,7 @@ export abstract class Instance<W extends World> {
   /** Refuses all calls that still wait for an answer. */
   protected end(error: MetastoreError): void {
     this.failure ??= error
+    this.waits.end(error)
     this.#unshared ??= this.#sharing?.end(this.failure)
     this.threads.fail(error)
     this.transfers.rejectWaiters(error)
@@ -194,6 +197,7 @@ export abstract class Instance<W extends World> {
 
   async #close(): Promise<void> {
     this.#sharing?.beginClose()
+    this.waits.end()
     this.transfers.rejectWaiters(this.closedError())
     // First, while this node still leads and reaches the other members.
     if (!this.steps.isIdle) await this.steps.ended(CLOSE_GRACE_MS, () => this.threads.endPacing())

@@ -149,6 +149,11 @@ export interface MetastoreOptions extends OldOptions {
   /** Milliseconds in which a preregistered object must be committed. Default 3 600 000. */
   preregistrationTtlMs?: number
   /**
+   * Milliseconds for which append() remembers a producer in a partition after its last accepted
+   * batch. The node that is called decides, so give all members the same. Default 86 400 000.
+   */
+  producerTtlMs?: number
+  /**
    * Thread for reads that need memory only. 'auto' (default): the calling thread, unless a write
    * under way could change the answer; 'worker': always the worker, so the event loop stays free.
    * 'caller': as 'auto', but the calling thread also reads the local files of tables itself. That
@@ -224,6 +229,7 @@ const OPTIONS = {
   garbageDelayMs: withDefault(3_600_000, DELAY_MS),
   garbageIntervalMs: withDefault(600_000, orNull(INTERVAL_MS)),
   preregistrationTtlMs: withDefault(3_600_000, DELAY_MS),
+  producerTtlMs: withDefault(86_400_000, duration(1, Number.MAX_SAFE_INTEGER)),
   readPath: withDefault('auto' as const, oneOf(['auto', 'worker', 'caller'])),
 } satisfies Record<keyof PresentOptions, Check<unknown>>
 

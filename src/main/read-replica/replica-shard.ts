@@ -5,6 +5,7 @@ import { type CorruptionPlace, invalidRequest, MetastoreError } from '../../code
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import type { ApiShard } from '../api/router.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import type { LogWatcher } from '../shard/log-watches.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 
 export class ReplicaShard implements ApiShard {
@@ -49,6 +50,14 @@ export class ReplicaShard implements ApiShard {
   /** A new manifest often comes before the changes in it: a watch would end again and again. */
   watch(): never {
     throw invalidRequest('a read replica cannot watch records; the nodes of its cluster can')
+  }
+
+  watchLogs(watcher: LogWatcher, sequence: number): void {
+    this.local.logWatches.add(watcher, sequence)
+  }
+
+  unwatchLogs(watcher: LogWatcher): void {
+    this.local.logWatches.remove(watcher)
   }
 
   /** A read replica has all shards. */

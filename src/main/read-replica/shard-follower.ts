@@ -232,6 +232,7 @@ export class ShardFollower {
       if (last <= this.#sequence) continue
       isWhole = this.#hasRoom()
       if (!isWhole) break
+      shard.noteCommitted(batch)
       shard.applyCommitted(last, last, batch)
       this.#sequence = last
       // Lets the worker catch up.

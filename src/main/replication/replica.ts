@@ -126,8 +126,8 @@ export class Replica implements GroupOwner, ShardOwner {
 
   /** Attached threads read without the main thread's knowledge. */
   get isAwaited(): boolean {
-    const { watches, progress, sharing } = this.#shard
-    return watches.isActive || progress.isAwaited || sharing !== undefined
+    const { watches, logWatches, progress, sharing } = this.#shard
+    return watches.isActive || logWatches.isActive || progress.isAwaited || sharing !== undefined
   }
 
   close(): void {
@@ -356,14 +356,14 @@ export class Replica implements GroupOwner, ShardOwner {
 
   /** Handles a committed entry, in order. */
   #handle({ index, kind, payload }: Entry): void {
-    const { batches, commit, watches, number } = this.#shard
+    const { batches, commit, number } = this.#shard
     expectKnownKind(kind, number, index)
     this.#handledIndex = index
     if (kind === ENTRY_KIND.rows) {
       const sequence = lastSequenceOf(payload)
       if (sequence <= (this.#manifest?.lastSequence ?? 0)) return
       this.#sequence = sequence
-      if (watches.isActive) watches.committed(payload)
+      this.#shard.noteCommitted(payload)
       // The worker has the rows that this node has proposed: their callers are answered.
       if (index <= batches.proposedIndex) {
         commit.acknowledge(index, sequence)

@@ -25,6 +25,7 @@ import { Acknowledgements } from './acknowledgements.ts'
 import { ShardBatches } from './batches.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
 import { Commit } from './commit.ts'
+import { LogWatches } from './log-watches.ts'
 import type { MemtableMemory } from './memtable-memory.ts'
 import { ShardMemtables } from './memtables.ts'
 import { Progress } from './progress.ts'
@@ -69,6 +70,7 @@ export class LocalShard implements ShardState, ShardRows {
   readonly reads: ShardReads
   readonly here: ReadsHere
   readonly watches: RecordWatches = new RecordWatches(this)
+  readonly logWatches: LogWatches = new LogWatches(this)
   /** The newest entry that has taken effect on this node. */
   readonly progress: Progress = new Progress()
   /** The newest committed manifest, and its tables. */
@@ -219,6 +221,7 @@ export class LocalShard implements ShardState, ShardRows {
   onRemoved(): void {
     const reason = this.unavailable('this node has no replica any more')
     this.watches.end(reason)
+    this.logWatches.lose()
     this.progress.dismiss(reason)
   }
 
@@ -259,6 +262,17 @@ export class LocalShard implements ShardState, ShardRows {
   }
 
   // -------------------------------------------------------------- committed entries
+
+  /** Tells the watchers of a committed batch, before it becomes visible. */
+  noteCommitted(batch: Uint8Array): void {
+    if (this.watches.isActive) this.watches.batches.committed(batch)
+    if (this.logWatches.isActive) this.logWatches.batches.committed(batch)
+  }
+
+  /** A read replica cannot tell them, so its watchers take them for a gap. */
+  unseenBatches(): readonly Uint8Array[] {
+    return this.#owner?.unseenBatches() ?? []
+  }
 
   /**
    * Gives the worker a committed batch that this node has not proposed. It is visible after
@@ -315,7 +329,8 @@ export class LocalShard implements ShardState, ShardRows {
     this.sharing?.publish()
     this.acknowledgements.committed(this.visibleSequence)
     if (this.tenure?.waiting.isEmpty === false) this.tenure.waiting.goOn()
-    if (this.watches.isActive) this.watches.seen(this.visibleSequence)
+    if (this.watches.isActive) this.watches.batches.seen(this.visibleSequence)
+    if (this.logWatches.isActive) this.logWatches.batches.seen(this.visibleSequence)
     this.sharing?.updateGate()
   }
 

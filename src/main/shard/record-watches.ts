@@ -1,7 +1,5 @@
 /**
- * Tells this node's watchers (api/record-watch.ts) of committed changes of records. Each node
- * with a replica of the shard gets all committed row batches in order, whether it leads or not,
- * and their sequences have no gap.
+ * Tells this node's watchers (api/record-watch.ts) of committed changes of records.
  *
  * Invariants
  *  1. A watcher is told of a change when reads on this node see it, not before: what the watcher
@@ -10,18 +8,17 @@
  *     So a change that a read after add() did not see is still to come.
  *  3. When reads see a batch that this node was not given, all watchers end. That happens when a
  *     manifest has taken the place of log entries: with a snapshot of Raft, or after the log was
- *     cut. After a rebuild the worker is given batches again; they are known by their sequences.
+ *     cut.
  *  4. Without watchers, nothing is kept and no batch is read.
  */
 
-import { ByteReader } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { unknownVersion } from '../../codec/errors.ts'
 import { getU32be, hasPrefix, ROW_TYPE } from '../../codec/keys.ts'
-import { RowBatchReader, readBatchHeader } from '../../codec/row-batch.ts'
+import { RowBatchReader } from '../../codec/row-batch.ts'
 import { ROW_VERSION } from '../../codec/rows.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
-import { Queue } from '../base/queue.ts'
+import { CommittedBatches } from './committed-batches.ts'
 import type { ShardState } from './shard-state.ts'
 
 /** Where the key of a record has the number of its partition. */
@@ -39,25 +36,20 @@ export interface RecordWatcher {
   end(reason: MetastoreError): void
 }
 
-interface Batch {
-  readonly last: number
-  readonly bytes: Uint8Array
-}
-
 export class RecordWatches {
+  readonly batches: CommittedBatches = new CommittedBatches(
+    batch => this.#tell(batch),
+    () => this.#endIncomplete(),
+  )
   readonly #shard: ShardState
   /** By the number of their partition. */
   readonly #watchers = new Map<number, Set<RecordWatcher>>()
-  /** Committed batches that reads on this node do not see yet. */
-  #unseen = new Queue<Batch>()
-  /** The last sequence in them, or before them. */
-  #newest = 0
 
   constructor(shard: ShardState) {
     this.#shard = shard
   }
 
-  /** Whether committed() and seen() have to be called. */
+  /** Whether `batches` has to be told of commits. */
   get isActive(): boolean {
     return this.#watchers.size > 0
   }
@@ -71,9 +63,7 @@ export class RecordWatches {
     const watchers = this.#watchers.get(partition)
     if (watchers === undefined) this.#watchers.set(partition, new Set([watcher]))
     else watchers.add(watcher)
-    if (unseen === undefined) return
-    this.#newest = this.#shard.visibleSequence
-    for (const batch of unseen) this.committed(batch)
+    if (unseen !== undefined) this.batches.begin(this.#shard.visibleSequence, unseen)
   }
 
   remove(watcher: RecordWatcher): void {
@@ -81,7 +71,7 @@ export class RecordWatches {
     const watchers = this.#watchers.get(partition)
     if (watchers?.delete(watcher) !== true || watchers.size > 0) return
     this.#watchers.delete(partition)
-    if (!this.isActive) this.#unseen = new Queue()
+    if (!this.isActive) this.batches.clear()
   }
 
   /** Ends all watchers. */
@@ -92,26 +82,6 @@ export class RecordWatches {
         watcher.end(reason)
       }
     }
-  }
-
-  /** The worker has a committed batch, or was given it. */
-  committed(bytes: Uint8Array): void {
-    const { first, last } = readBatchHeader(new ByteReader(bytes, 'row batch'))
-    if (last <= this.#newest) return
-    if (first === this.#newest + 1) {
-      this.#newest = last
-      this.#unseen.push({ last, bytes })
-    } else this.#endIncomplete()
-  }
-
-  /** Reads on this node see everything up to `sequence`. */
-  seen(sequence: number): void {
-    for (let next = this.#unseen.peek(); next !== undefined; next = this.#unseen.peek()) {
-      if (next.last > sequence) break
-      this.#unseen.shift()
-      this.#tell(next.bytes)
-    }
-    if (sequence > this.#newest) this.#endIncomplete()
   }
 
   #endIncomplete(): void {

@@ -16,7 +16,7 @@ import type { SharedShard } from './shared-shard.ts'
 /** The shard of a read replica has no leader, and needs no confirmation. */
 export type OwnerShard = Pick<
   ClusterShard,
-  'local' | 'read' | 'write' | 'watch' | 'hasReplica' | 'barrier'
+  'local' | 'read' | 'write' | 'watch' | 'watchLogs' | 'unwatchLogs' | 'hasReplica' | 'barrier'
 > &
   Partial<Pick<ClusterShard, 'confirm' | 'leadingTerm' | 'leaseEndMs'>>
 
@@ -36,7 +36,10 @@ export interface Owner {
   expectOpen(): void
 }
 
-export type StoreCalls = Omit<OwnerCalls, 'watch' | 'unwatch' | 'catchUp'>
+export type StoreCalls = Omit<
+  OwnerCalls,
+  'watch' | 'unwatch' | 'catchUp' | 'watchLogs' | 'nextLogChange' | 'unwatchLogs'
+>
 
 /** @param transfers keeps the thread's transfers that can be withdrawn */
 export function storeCalls(

@@ -109,3 +109,11 @@ export function indeterminate(cause: unknown): MetastoreError {
   const message = `the call may or may not have been applied: ${why}`
   return new MetastoreError('INDETERMINATE', message, { cause })
 }
+
+/**
+ * Whether the error of a retry also holds for an earlier attempt that got no response. A leader of
+ * an older release rejects a write that its predecessor may have applied.
+ */
+export function settlesDoubt(error: Error): boolean {
+  return !(error instanceof MetastoreError && (error.retryable || error.code === 'NEWER_FORMAT'))
+}

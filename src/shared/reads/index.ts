@@ -8,6 +8,7 @@ import { newerFormat } from '../../codec/errors.ts'
 import { putAnswer, putErrorAnswer } from '../threads/messages.ts'
 import type { ShardView } from '../view/shard-view.ts'
 import { findByOffset, findByOffsets, findByTimestamp, listExtents } from './extent-reads.ts'
+import { planFetch } from './fetch-reads.ts'
 import { walkBytes, walkDirt, walkSmallRuns } from './log-walks.ts'
 import { getObjectStates, scanCollectable, scanObjects } from './object-reads.ts'
 import {
@@ -51,6 +52,7 @@ class Reads {
   readonly walkDirt: typeof walkDirt = walkDirt
   readonly walkSmallRuns: typeof walkSmallRuns = walkSmallRuns
   readonly walkBytes: typeof walkBytes = walkBytes
+  readonly planFetch: typeof planFetch = planFetch
 }
 
 export type ReadName = keyof Reads

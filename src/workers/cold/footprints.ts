@@ -17,6 +17,7 @@ import { ByteReader } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
 import { getRead, type ReadName } from '../../shared/reads/index.ts'
+import { namedInAppend } from '../../shared/writes/append-format.ts'
 import {
   compactObjectsPart,
   type ObjectPart,
@@ -144,6 +145,11 @@ function keysOfWrite(write: Uint8Array, around: Surroundings): string[] {
     case WRITE_KIND.addObjects: {
       const { objects, partitions } = namedInAdd(reader, write[0])
       return [...objects.map(id => keyOf('o', id)), ...partitions.map(endOf)]
+    }
+    case WRITE_KIND.append: {
+      const { objectAt, tpPositions } = namedInAppend(reader)
+      const ends = tpPositions.map(at => endOf(write.subarray(at, at + TP_BYTES)))
+      return [keyOf('o', write.subarray(objectAt, objectAt + UUID_BYTES)), ...ends]
     }
     case WRITE_KIND.records:
     case WRITE_KIND.checkedRecords:

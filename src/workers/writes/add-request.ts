@@ -3,50 +3,21 @@
  * All partitions are decoded first, so that their heads can be loaded concurrently. Then next()
  * visits them in their order. Nothing is allocated for a partition.
  *
- * Invariants
- *  1. All positions are in a copy of the request, which is followed by spare bytes. So a load of a
- *     whole word never leaves the buffer, wherever the ring had the request.
- *  2. next() adds each partition to the hashes of its objects, whether it is appended or not.
- *  3. The next read() replaces everything, also the bytes of `tp` and of the objects' ids.
+ * Invariant: next() adds each partition to the hashes of its objects, whether it is appended or not.
  */
-import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { ByteReader } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
-import { OBJECT_STATE, type ObjectRow } from '../../codec/rows.ts'
-import { UUID_BYTES } from '../../codec/uuid.ts'
-import { DecodedVarints, VARINT_BYTES_MAX } from '../../codec/varints.ts'
-import { newObject } from './object-changes.ts'
+import { type AddedObject, CopiedRequest, readObject } from './copied-request.ts'
 import { ContentHash } from './object-content.ts'
-
-export interface AddedObject {
-  readonly id: Uint8Array
-  /** The row that the request writes. */
-  readonly row: ObjectRow
-  readonly hash: ContentHash
-  /** Where the request has its id, footer position and size. */
-  readonly at: number
-  readonly end: number
-}
 
 /** The numbers of a term and of an extent, in `varints`. */
 export const TERM = { term: 0, start: 1, size: 2 } as const
 export const EXTENT = { object: 0, last: 1, timestamp: 2, position: 3, bytes: 4, size: 5 } as const
 
-const COPY_BYTES_MIN = 4096
-/** After a large request, more memory than this is dropped. */
-const KEPT_BYTES_MAX = 1024 * 1024
-
-export class AddRequest {
-  #copy = new ByteWriter(COPY_BYTES_MIN)
-  view: DataView = this.#copy.dataView
+export class AddRequest extends CopiedRequest {
   objects: AddedObject[] = []
-  /** The numbers of all partitions. */
-  varints: DecodedVarints = new DecodedVarints()
-  /** Where each partition begins, with its 20 bytes. */
-  tpPositions: Int32Array = new Int32Array(0)
-  partitionCount = 0
 
-  /** The present partition: where it begins, and where `varints` has its terms and extents. */
-  tpAt = 0
+  /** Where `varints` has the present partition's terms and extents. */
   terms = 0
   termsEnd = 0
   extents = 0
@@ -58,12 +29,12 @@ export class AddRequest {
 
   #visited = 0
   /** The records of the partitions that were not visited yet. */
-  #records = new ByteReader(this.#copy.bytes, 'request', 0, 0)
+  #records = new ByteReader(new Uint8Array(0), 'request')
   readonly #recordsHash = new ContentHash()
 
   /** Does not move `source`. @throws CORRUPTION */
   read(source: ByteReader, hasRecords: boolean, now: number): void {
-    const reader = this.#copyOf(source)
+    const reader = this.copyOf(source)
     const withRecords = hasRecords ? reader.varint() : 0
     const recordsAt = reader.position
     for (let left = withRecords; left > 0; left--) {
@@ -73,40 +44,25 @@ export class AddRequest {
     }
     this.#records = new ByteReader(reader.bytes, reader.what, recordsAt, reader.position)
     this.objects = []
-    for (let left = reader.varint(); left > 0; left--) this.objects.push(readObject(reader, now))
+    for (let left = reader.varint(); left > 0; left--) {
+      const object = readObject(reader, now)
+      object.hash.addObject(object.row.footerPosition, object.row.sizeBytes, reader.varint())
+      this.objects.push(object)
+    }
     this.#readPartitions(reader)
     this.#visited = 0
     this.extentsEnd = 0
   }
 
-  #copyOf({ bytes, what, position, end }: ByteReader): ByteReader {
-    if (this.#copy.bytes.length > KEPT_BYTES_MAX) {
-      this.#copy = new ByteWriter(COPY_BYTES_MIN)
-      this.varints = new DecodedVarints()
-      this.tpPositions = new Int32Array(0)
-    }
-    // Shared memory is copied byte by byte unless both addresses are equal modulo 8.
-    const from = position & ~7
-    const copy = this.#copy.reset()
-    copy.reserve(end - from + VARINT_BYTES_MAX)
-    this.view = copy.raw(bytes.subarray(from, end)).dataView
-    return new ByteReader(copy.bytes, what, position - from, end - from)
-  }
-
   #readPartitions(reader: ByteReader): void {
+    const count = this.beginPartitions(reader)
     const { view, varints } = this
-    const count = reader.varint()
-    // A corrupt count fails in the loop, and must not allocate much before.
-    const countMax = Math.min(count, reader.remaining)
-    if (this.tpPositions.length < countMax) this.tpPositions = new Int32Array(2 * countMax)
-    varints.length = 0
     for (let i = 0; i < count; i++) {
       this.tpPositions[i] = reader.need(TP_BYTES)
       const termCount = varints.read(reader, view, 1)
       const extentCount = varints.read(reader, view, termCount * TERM.size + 1)
       varints.read(reader, view, extentCount * EXTENT.size)
     }
-    this.partitionCount = count
   }
 
   /** Moves to the next partition; false at the end. */
@@ -122,11 +78,6 @@ export class AddRequest {
     if (this.#hasRecords()) this.#takeRecords()
     this.#addToHashes()
     return true
-  }
-
-  /** The present partition's 20 bytes. Making this view is slow. */
-  get tp(): Uint8Array {
-    return this.#copy.bytes.subarray(this.tpAt, this.tpAt + TP_BYTES)
   }
 
   /** @param extent its position in `varints` */
@@ -165,16 +116,4 @@ export class AddRequest {
       baseOffset = numbers[extent + EXTENT.last] + 1
     }
   }
-}
-
-function readObject(reader: ByteReader, now: number): AddedObject {
-  const at = reader.position
-  const id = reader.raw(UUID_BYTES)
-  const footerPosition = reader.varint()
-  const sizeBytes = reader.varint()
-  const end = reader.position
-  const hash = new ContentHash()
-  hash.addObject(footerPosition, sizeBytes, reader.varint())
-  const row = newObject(OBJECT_STATE.committed, now, footerPosition, sizeBytes)
-  return { id, row, hash, at, end }
 }

@@ -9,6 +9,7 @@ import { UUID_BYTES } from '../../codec/uuid.ts'
 import { compactObjectsPart, replaceObjectsPart } from '../../shared/writes/parts.ts'
 import { WRITE_KIND, WRITE_OPTION } from '../../shared/writes/write-kinds.ts'
 import { addObjects } from './add-objects.ts'
+import { append } from './append.ts'
 import { writeCheckedRecords } from './checked-records.ts'
 import { commitCompaction, compactObjects } from './compact-objects.ts'
 import { expireObjects, forgetObjects, preregisterObjects } from './object-states.ts'
@@ -63,6 +64,9 @@ function execute(context: WriteContext, kind: number, reader: ByteReader, out: B
       break
     case WRITE_KIND.addObjects:
       addObjects(context, reader, out)
+      break
+    case WRITE_KIND.append:
+      append(context, reader, out)
       break
     case WRITE_KIND.replaceObjects:
       replaceObjects(context, replaceObjectsPart.get(reader), out)

@@ -1,7 +1,8 @@
 /** The lines of a dump (docs/run/commands.md): a header, a line of JSON for each row, an end. */
 
+import * as appends from '../../../codec/append-rows.ts'
 import { CLUSTER_SHARDS_MAX } from '../../../codec/bucket/cluster-file.ts'
-import { ByteWriter, toHex } from '../../../codec/bytes.ts'
+import { ByteWriter, toHex, viewOf } from '../../../codec/bytes.ts'
 import { corruption, invalidRequest, unknownVersion } from '../../../codec/errors.ts'
 import {
   KeyBuilder,
@@ -34,9 +35,10 @@ export interface DumpHeader {
 }
 
 type Json = Record<string, unknown>
-type RowType = keyof typeof ROW_TYPE
+type RowType = keyof typeof ROW_TYPE | appends.AppendRowType
 
-const TYPES = Object.keys(ROW_TYPE) as RowType[]
+const KEY_TYPES = Object.keys(ROW_TYPE) as (keyof typeof ROW_TYPE)[]
+const TYPES: RowType[] = [...KEY_TYPES, 'producer', 'appendResult']
 const OBJECT_STATES = Object.keys(rows.OBJECT_STATE)
 const DROP_REASONS = Object.keys(rows.DROP_REASON)
 
@@ -44,7 +46,7 @@ const DROP_REASONS = Object.keys(rows.DROP_REASON)
 
 /** The type of a row, and the fields of its key and value. @throws CORRUPTION */
 export function rowToJson({ key, value }: Row): Json {
-  const type = TYPES.find(name => ROW_TYPE[name] === key[0])
+  const type = appends.appendRowType(key) ?? KEY_TYPES.find(name => ROW_TYPE[name] === key[0])
   if (type === undefined) throw corruption(`unknown row type ${key[0]}`, { key: toHex(key) })
   const fields = value === null ? { isDelete: true } : valueFields(type, key, value)
   return Object.assign({ type }, keyFields(type, key), fields)
@@ -54,9 +56,11 @@ function keyFields(type: RowType, key: Uint8Array): object {
   if (type === 'object') return { objectId: formatUuid(keyId(key)) }
   if (type === 'removedTopic') return { topicId: formatUuid(keyId(key)) }
   if (type === 'request') return { requestId: formatUuid(keyId(key)) }
+  if (type === 'appendResult') return { objectId: formatUuid(appends.keyObjectId(key)) }
   const { topicId, partition } = parseTp(keyTopicPartition(key))
   if (type === 'extent') return { topicId, partition, baseOffset: keyNumber(key) }
   if (type === 'term') return { topicId, partition, term: keyNumber(key) }
+  if (type === 'producer') return { topicId, partition, producerId: appends.keyProducerId(key) }
   if (type !== 'record') return { topicId, partition }
   const kindAt = 1 + TP_BYTES + 1
   const keyAt = kindAt + key[kindAt - 1]
@@ -91,6 +95,12 @@ function valueFields(type: RowType, key: Uint8Array, value: Uint8Array): object 
     }
     case 'record':
       return { value: toJsonBytes(value.subarray(1)) }
+    case 'producer':
+      return appends.decodeProducer(key, value)
+    case 'appendResult': {
+      const row = appends.decodeAppendResult(key, value)
+      return { ...row, answer: toJsonBytes(row.answer) }
+    }
   }
 }
 
@@ -98,7 +108,8 @@ function valueFields(type: RowType, key: Uint8Array, value: Uint8Array): object 
 
 const count = integer(0, Number.MAX_SAFE_INTEGER)
 const uuid: Check<string> = (value, name) => formatUuid(checkId(value, name))
-const TP = { topicId: checkId, partition: integer(0, 2 ** 31 - 1) }
+const INT32 = integer(0, 2 ** 31 - 1)
+const TP = { topicId: checkId, partition: INT32 }
 const RANGE = counts('baseOffset', 'lastOffset')
 
 const FIELDS = {
@@ -135,6 +146,19 @@ const FIELDS = {
     key: (key: unknown, name: string) => recordKey(fromJsonBytes(key, name), name),
     value: (value: unknown, name: string) =>
       checkBytes(fromJsonBytes(value, name), name, VALUE_BYTES_MAX, 'a value'),
+  },
+  producer: {
+    ...TP,
+    ...counts('producerId', 'expiresAt'),
+    epoch: INT32,
+    nextSequence: INT32,
+    batches: checkProducerBatches,
+  },
+  appendResult: {
+    objectId: checkId,
+    expiresAt: count,
+    contentHash: checkContentHash,
+    answer: fromJsonBytes,
   },
 }
 
@@ -223,6 +247,15 @@ function encodeRow(type: RowType, fields: Json): [key: Uint8Array, value: Uint8A
       const value = out.reset().u8(rows.ROW_VERSION).raw(row.value).view()
       return [keys.record(tpOf(row), row.kind, row.key), value]
     }
+    case 'producer': {
+      const row = readFields(fields, type, FIELDS.producer)
+      const key = appends.producerKey(viewOf(tpOf(row)), 0, row.producerId)
+      return [key, appends.writeProducer(out, row).view()]
+    }
+    case 'appendResult': {
+      const row = readFields(fields, type, FIELDS.appendResult)
+      return [appends.appendResultKey(row.objectId), appends.writeAppendResult(out, row).view()]
+    }
   }
 }
 
@@ -246,6 +279,13 @@ function checkContentHash(value: unknown, name: string): [number, number] {
   const halves = each(integer(0, 2 ** 32 - 1))(value, name)
   if (halves.length !== 2) throw invalidRequest(`${name} must have 2 numbers, not ${halves.length}`)
   return [halves[0], halves[1]]
+}
+
+function checkProducerBatches(value: unknown, name: string): appends.ProducerRow['batches'] {
+  const fields = { recordCount: integer(1, 2 ** 31 - 1), baseOffset: count }
+  const batches = each((batch, at) => readFields(batch, at, fields))(value, name)
+  checkNumber(batches.length, `the length of ${name}`, appends.PRODUCER_BATCHES_MAX)
+  return batches
 }
 
 function checkDropped(value: unknown, name: string): rows.DroppedExtents {
