@@ -65,8 +65,8 @@ interface LevelReadOptions {
 type Operation = { type: 'put'; key: Buffer; value: Buffer } | { type: 'del'; key: Buffer }
 
 /**
- * A key-value database with all calls of abstract-level. getSync() is UNAVAILABLE when only the
- * bucket has the row.
+ * A key-value database with all calls of abstract-level. getSync() fails with UNAVAILABLE when only
+ * the bucket has the row.
  */
 export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, K, V> {
   /** Directory of the database. */
@@ -100,7 +100,7 @@ export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, 
     await this.#expectOpen().metastore.flush()
   }
 
-  /** Flushes, then merges all tables: frees the room of deleted rows. */
+  /** Flushes, then merges all tables: this frees the space of deleted rows. */
   async compact(): Promise<void> {
     await this.#expectOpen().metastore.compact()
   }

@@ -4,7 +4,10 @@
  */
 import { VERSION } from './versions.ts'
 
-/** Members send the position in this list: a new code goes to its end, and into wireCode(). */
+/**
+ * All error codes. Members send a code as its position in this list, so a new code goes to its end,
+ * and into wireCode().
+ */
 export const ERROR_CODES = [
   'MISSING_PARTITION',
   'OUT_OF_RANGE',
@@ -101,7 +104,9 @@ export const MetastoreError = class extends Error {
  * error that your own code has made, as in an object store, keeps the details that you gave it.
  */
 export interface ErrorDetails {
-  /** What the bucket has, when a restore or a read replica does not find what you asked for. */
+  /**
+   * The contents of the bucket, when a restore or a read replica does not find what you asked for.
+   */
   INVALID_REQUEST: {
     readonly clusterIds?: string[]
     readonly checkpoints?: string[]
@@ -116,12 +121,12 @@ export interface ErrorDetails {
   CONFLICT: {
     /** The object of an append() is committed, but the call cannot get its result. */
     readonly isCommitted?: true
-    /** Where the logs end whose new extents began elsewhere. */
+    /** The next offsets of the partitions whose extents were misaligned. */
     readonly correctedNextOffsets?: {
       topicPartition: { topicId: string; partition: number }
       nextOffset: number
     }[]
-    /** The term in which the shard is led. */
+    /** The shard's current Raft term. */
     readonly leaderTerm?: number
     /** The first key whose row differs from `expect`. */
     readonly key?: Uint8Array | string
@@ -133,9 +138,9 @@ export interface ErrorDetails {
     readonly retryAfterMs: number
   }
   UNAVAILABLE: {
-    /** How often the request to the bucket was tried. */
+    /** How many times the request to the bucket was tried. */
     readonly attempts?: number
-    /** True if the bucket refused the request, so that a retry is useless. */
+    /** True if the bucket rejected the request, so that a retry is useless. */
     readonly isRefusal?: boolean
     /** The name that the bucket's service or the file system has for the failure. */
     readonly code?: string
@@ -175,12 +180,12 @@ export function outOfRange(message: string): MetastoreError {
 /** Programs can augment an interface, but cannot cast it to Record<string, unknown>. */
 type Fields<T> = { [K in keyof T]: T[K] }
 
-/** Where stored bytes failed their check. */
+/** The location of corrupt data. */
 export interface CorruptionPlace {
   readonly file?: string
   readonly block?: number
   readonly offset?: number
-  /** Key of the damaged row, in hexadecimal. */
+  /** The key of the corrupt row, in hexadecimal. */
   readonly key?: string
   /** Number of the shard; set by restore. */
   readonly shard?: number
@@ -208,7 +213,7 @@ export async function unlessCorrupt<T>(reading: Promise<T>): Promise<T | null> {
 
 /** The details of NEWER_FORMAT. */
 export interface NewerFormat {
-  /** What has the version, for example `manifest` or `kind of log entry`. */
+  /** The name of the format, for example `manifest` or `kind of log entry`. */
   readonly format: string
   readonly found: number
   /** The newest one that this release reads. */

@@ -180,14 +180,14 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
   // ---------------------------------------------------------------- ends and starts
 
   /**
-   * Ends a broker as a crash does. Resolves when the others have taken its shards over, or at once
-   * if they are no majority.
+   * Stops a broker as a crash does. Resolves when the others have taken its shards over, or at once
+   * if they are not a majority.
    */
   kill(id: number): Promise<void> {
     return this.#takeDown(id, 'kill')
   }
 
-  /** As kill(), but the broker answers what it has taken, and hands its shards over. */
+  /** Like kill(), but the broker completes its requests in flight, and transfers its shards. */
   stop(id: number): Promise<void> {
     return this.#takeDown(id, 'stop')
   }
@@ -288,7 +288,7 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
     return moves.length === 0 ? undefined : 'shards go to the brokers that should lead them'
   }
 
-  /** Ends all brokers, and removes their files. A bucket that the options have named stays. */
+  /** Stops all brokers, and removes their files. A bucket that the options have named stays. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing

@@ -65,7 +65,7 @@ export class Broker extends TestCalls implements AsyncDisposable {
    * Makes a new cluster in an empty dataDir from the bucket of another one, with every record that
    * was acknowledged, and starts its first broker (docs/run/restore.md). The other one is only
    * read.
-   * @throws as start() and Metastore.restore(); CORRUPTION for a damaged object of records, unless
+   * @throws as start() and Metastore.restore(); CORRUPTION for a corrupt object of records, unless
    *   `from.partial`
    */
   static async restore(options: BrokerRestoreOptions): Promise<Broker> {
@@ -115,9 +115,9 @@ export class Broker extends TestCalls implements AsyncDisposable {
   }
 
   /**
-   * Commits and answers what producers have sent, brings all that was acknowledged to the bucket,
-   * hands its shards to the other brokers of a cluster, and ends everything that start() began. If
-   * the bucket does not take it in time, that is logged.
+   * Commits and acknowledges the batches that producers have sent, and uploads all acknowledged
+   * writes to the bucket. It then transfers its shards to the other brokers of a cluster, and stops
+   * everything that start() began. If the upload does not finish in time, that is logged.
    */
   close(): Promise<void> {
     return this.#node.stop()

@@ -74,7 +74,7 @@ export interface BrokerOptions {
    * Where the data goes: the options of a metastore, which the broker opens and closes, or an open
    * one, which stays open. Default: everything in memory and in a temporary directory, gone after
    * close(). In options, `writeOrder` defaults to 'partition'. An open one keeps its own. Both
-   * work, but with 'shard' one cold partition holds up the others of its shard.
+   * work, but with 'shard' one cold partition delays the others of its shard.
    */
   metastore?: MetastoreOptions | Metastore
   /**
@@ -86,16 +86,19 @@ export interface BrokerOptions {
   listen?: { host?: string; port?: number }
   /** Where clients reach this broker, if that is not where it listens. */
   advertise?: { host: string; port?: number }
-  /** Instead of `listen` and `advertise`: ports with TLS and logins (docs/broker/security.md). */
+  /**
+   * Instead of `listen` and `advertise`: ports with TLS and authentication
+   * (docs/broker/security.md).
+   */
   listeners?: readonly ListenerOptions[]
   /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
   users?: Readonly<Record<string, string>>
   /** The issuer of the tokens for OAUTHBEARER (docs/broker/security.md). Default: none. */
   oauth?: OAuthOptions
   /**
-   * Logins by SASL expire after so long, unless their clients renew them (KIP-368), as with Kafka's
-   * `connections.max.reauth.ms`. A login by a token ends with its token at the latest. Default 0:
-   * other logins do not expire.
+   * The lifetime of a SASL session, unless its client re-authenticates (KIP-368), as with Kafka's
+   * `connections.max.reauth.ms`. A session that began with a token ends with that token at the
+   * latest. With the default of 0, other sessions do not expire.
    */
   loginLifetimeMs?: number
   /** Clients may do only what ACLs allow them (docs/broker/security.md). Default: no limits. */
@@ -120,87 +123,117 @@ export interface BrokerOptions {
    */
   topics?: Readonly<Record<string, TopicOptions>>
   /**
-   * Milliseconds between two uploads of a shard. Longer is cheaper; a write takes that much longer.
-   * Default: 0 with a bucket in memory, 1 with a directory, 250 with S3 or an object store of
-   * your own. Unless it is set, log-acknowledged batches wait at least 100 ms for their upload,
-   * except in memory.
+   * Milliseconds between two uploads of a shard. A longer interval saves requests to the bucket,
+   * and adds to the latency of a write. Default: 0 with a bucket in memory, 1 with a directory, 250
+   * with S3 or an object store of your own. Unless it is set, log-acknowledged batches wait at
+   * least 100 ms for their upload, except in memory.
    */
   uploadIntervalMs?: number
-  /** An object of this size is uploaded at once. Default 8 MiB, or less with little memory. */
+  /**
+   * The size at which an object is uploaded without waiting for the interval. Larger objects save
+   * requests under a heavy load, and take more memory and longer to upload. Default 8 MiB, or less
+   * with little memory.
+   */
   objectBytesMax?: number
   /**
-   * An object of so many batches is uploaded at once, since its commit holds up the event loop. A
-   * partition's first batch counts five times, and one of an idempotent producer twice. Upkeep
-   * moves a sixth as many extents at a time. Default: 12 000 in memory or with a directory, and no
-   * limit with other buckets, where each put is paid for.
+   * The number of batches at which an object is uploaded without waiting for the interval. A higher
+   * limit saves requests, but each commit blocks the event loop for longer. A partition's first
+   * batch counts five times, and one of an idempotent producer twice. Background maintenance moves
+   * a sixth as many extents at a time. Default: 12 000 in memory or with a directory, and no limit
+   * with other buckets, where each put is paid for.
    */
   objectBatchesMax?: number
   /**
-   * The memory that the broker divides among its caches, requests, answers and upkeep. The process
-   * takes up to 1.5 times as much and 200 MB, or 300 MB from Node 24 on. At least 64 MiB; default
-   * 1 GiB.
+   * The memory that the broker divides among its caches, requests, responses and background
+   * maintenance. With more, fewer fetches read the bucket, and more requests can be in flight. The
+   * process takes up to 1.5 times as much and 200 MB, or 300 MB from Node 24 on. At least 64 MiB;
+   * default 1 GiB.
    */
   memoryBytesMax?: number
-  /** The limit of the cache for the newest records. Default: a quarter of memoryBytesMax. */
+  /**
+   * The size of the cache for the newest records. With a larger one, consumers can lag further
+   * before their fetches read the bucket. It costs memory. Default: a quarter of memoryBytesMax.
+   */
   cacheBytesMax?: number
   /**
-   * The limit of the cache for older records, read from the bucket. Default: half of
-   * cacheBytesMax, at least 32 MiB, and at most an eighth of memoryBytesMax.
+   * The size of the cache for older records, read from the bucket. A larger one saves requests when
+   * consumers catch up, and costs memory. Default: half of cacheBytesMax, at least 32 MiB, and at
+   * most an eighth of memoryBytesMax.
    */
   readCacheBytesMax?: number
   /**
-   * With so many bytes of unanswered requests, producers are not read; with so many of answers that
-   * clients have not read, fetches wait. Default: an eighth of memoryBytesMax.
+   * The limit for the bytes of requests in flight, above which the broker stops reading from
+   * producers. The same limit applies to responses that clients have not read, above which fetches
+   * wait. A higher limit allows more throughput with a slow bucket, and costs memory. Default: an
+   * eighth of memoryBytesMax.
    */
   pendingBytesMax?: number
   /**
    * The memory of all incremental fetch sessions (KIP-227), which take 384 bytes for a partition.
-   * A consumer whose session does not fit names all its partitions in each fetch. 0 turns sessions
-   * off. The read cache lends this memory, up to half of its size. Default: memoryBytesMax / 32.
+   * More memory fits more sessions. A consumer whose session does not fit names all its partitions
+   * in each fetch. 0 turns sessions off. The read cache lends this memory, up to half of its size.
+   * Default: memoryBytesMax / 32.
    */
   fetchSessionBytesMax?: number
-  /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
+  /**
+   * The maximum size of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is
+   * less.
+   */
   requestBytesMax?: number
-  /** Clients that are connected at a time. Default: one for 64 KiB of memory, up to 10 000. */
+  /**
+   * The maximum number of client connections. Default: one for each 64 KiB of memory, up to 10 000.
+   */
   connectionsMax?: number
   /**
-   * Threads that check and decompress the batches of Produce requests from 16 KiB on. They run only
-   * while such requests come. 0: the main thread does it. With any number, one further thread runs
-   * while requests would hold the main thread for long, as batches that decode to megabytes do.
-   * Default: the cores less one, at most 4, and at most one for each 256 MiB of memoryBytesMax; 0
-   * with a bucket in memory.
+   * Threads that check and decompress the batches of Produce requests from 16 KiB on. More threads
+   * relieve the main thread if cores are idle, and each costs a heap of its own. They run only
+   * while such requests arrive. With 0, the main thread does the work. With any number, one further
+   * thread runs while requests would block the main thread for long, as batches that decode to
+   * megabytes do. Default: the cores less one, at most 4, and at most one for each 256 MiB of
+   * memoryBytesMax; 0 with a bucket in memory.
    */
   checkThreads?: number
-  /** Retention, compaction, and the rewriting of small and mostly dead objects. */
+  /**
+   * Background maintenance: retention, compaction, and rewriting small or mostly unused objects.
+   */
   upkeep?: {
-    /** Retention runs so often. All other periods of upkeep change with it. Default 60 000 ms. */
+    /**
+     * The interval between retention runs. The other intervals of background maintenance scale with
+     * it. A longer one saves work, and expired records stay longer. Default 60 000 ms.
+     */
     intervalMs?: number
     /**
-     * false: small extents are not joined, and no object is rewritten to free its dead parts.
+     * If false, small extents are not merged, and no object is rewritten to free its unused parts.
      * Default: both are done; with the default bucket in memory, only the second.
      */
     levelling?: boolean
   }
-  /** An empty consumer group waits so long for further members. Default 0 in a test, else 500. */
+  /**
+   * How long an empty consumer group waits for further members before its first rebalance. Default
+   * 0 in a test, else 500.
+   */
   groupInitialDelayMs?: number
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
   groupSessionMs?: { min?: number; max?: number }
-  /** Members of the consumer protocol send a heartbeat so often. Default 3000 ms, in a test 100. */
+  /**
+   * The heartbeat interval of members with the consumer protocol. A longer one saves requests, and
+   * slows down rebalances. Default 3000 ms, in a test 100.
+   */
   consumerHeartbeatMs?: number
-  /** A member of the consumer protocol that is silent so long is removed. Default 45 000 ms. */
+  /** The session timeout of members with the consumer protocol. Default 45 000 ms. */
   consumerSessionMs?: number
-  /** Offsets that nobody uses are deleted after so long. Default: 7 days. */
+  /** How long unused consumer offsets are kept. Default: 7 days. */
   offsetsRetentionMs?: number
   /** The longest timeout that producers may ask for their transactions. Default: one hour. */
   transactionTimeoutMsMax?: number
   /**
-   * In a cluster, start() waits so long for a majority of the members. Default 60 000 ms; the
-   * command waits without end.
+   * How long start() waits for a majority of a cluster's members. Default 60 000 ms; the command
+   * waits indefinitely.
    */
   startTimeoutMs?: number
   /**
-   * close() waits so long for writes under way, and as long again for the bucket to get all that
-   * was acknowledged. Default 10 000 ms.
+   * How long close() waits for writes in flight. It waits as long again for the upload of all
+   * acknowledged writes. Default 10 000 ms.
    */
   closeTimeoutMs?: number
   /** Serves the status page (docs/run/metrics.md), metrics and probes. Default: no. */

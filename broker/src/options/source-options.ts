@@ -10,7 +10,10 @@ export interface SourceOptions
   extends Omit<ReadReplicaOptions, 'dataDir' | 'refreshIntervalMs' | 'logger'> {
   /** For copies of the source's tables. Default: a temporary directory, gone after close(). */
   dataDir?: string
-  /** Milliseconds between two looks at the bucket. Default 2000. */
+  /**
+   * Milliseconds between polls of the bucket. A longer interval saves requests, and the replica
+   * lags more. Default 2000.
+   */
   refreshIntervalMs?: number
 }
 

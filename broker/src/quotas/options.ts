@@ -11,18 +11,21 @@ import {
   unmetRule,
 } from './quota.ts'
 
-/** It needs `user`, `clientId` or both, and at least one limit. A limit holds on each broker. */
+/**
+ * It needs `user`, `clientId` or both, and at least one limit. A limit applies to each broker
+ * separately.
+ */
 export interface QuotaOptions {
   /**
-   * A principal without `User:`; clients without a login are `ANONYMOUS`. `<default>`: each user
+   * A principal without `User:`; unauthenticated clients are `ANONYMOUS`. `<default>`: each user
    * that has no quota of its own.
    */
   user?: string
   /** A client's `client.id`. `<default>`: each id that has no quota of its own. */
   clientId?: string
-  /** Bytes of Produce requests in a second. */
+  /** Bytes of Produce requests per second. */
   producerByteRate?: number
-  /** Bytes of the answers to Fetch in a second. */
+  /** Bytes of Fetch responses per second. */
   consumerByteRate?: number
   /** The share of the main thread's time for the client's requests; 100 is all of it. */
   requestPercentage?: number

@@ -17,7 +17,7 @@ export interface BrokerRestoreReport {
   adopted: { objects: number; records: number; bytes: number }
   /** Records behind a missing object. With an intact bucket none of them was acknowledged. */
   leftOut: (PartitionRange & { objectId: string })[]
-  /** Ids of such objects that are damaged. */
+  /** Ids of such objects that are corrupt. */
   damaged: string[]
   /** Offsets that were skipped, because lost records may have had them. */
   gaps: PartitionRange[]
@@ -25,7 +25,7 @@ export interface BrokerRestoreReport {
   transactions: { committed: number; aborted: number }
   /** Ids of the clusters in the bucket that share objects with the new one. */
   relatives: string[]
-  /** A sentence with the commands that retire the relatives; null: there are none. */
+  /** A sentence with the commands that retire the related clusters, or null if there are none. */
   advice: string | null
   /** The report on the metadata. Absent when an earlier process has restored the metadata. */
   metastore?: RestoreReport

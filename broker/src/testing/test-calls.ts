@@ -60,9 +60,9 @@ export abstract class TestCalls {
   }
 
   /**
-   * Appends records, and creates the topic if a client's request would. If one record is refused,
+   * Appends records, and creates the topic if a client's request would. If one record is rejected,
    * none is written.
-   * @returns the place of each record, when consumers can read them all
+   * @returns the partition and offset of each record, when consumers can read them all
    */
   produce(topic: string, records: readonly NewRecord[]): Promise<RecordPlace[]> {
     return this.#state.calls.run(() =>
@@ -75,7 +75,10 @@ export abstract class TestCalls {
     topic: string,
     options: RecordsOptions & { encoding: 'utf8' },
   ): Promise<StoredRecord<string>[]>
-  /** The records of a topic, by partition and offset. `count` waits for at least so many. */
+  /**
+   * The records of a topic, by partition and offset. With `count`, the call waits until there are
+   * at least that many.
+   */
   records(topic: string, options?: RecordsOptions): Promise<StoredRecord[]>
   records(topic: string, options?: RecordsOptions): Promise<StoredRecord<Buffer | string>[]> {
     const { calls } = this.#state
@@ -97,7 +100,10 @@ export abstract class TestCalls {
     })
   }
 
-  /** Refuses, drops or holds the next requests of clients that fit. These calls meet no fault. */
+  /**
+   * Rejects, drops or delays the next matching requests of clients. Faults do not affect the
+   * broker's own test calls.
+   */
   fault(options: FaultOptions): Fault {
     const { calls, faults } = this.#state
     calls.expectOpen()

@@ -19,7 +19,7 @@ export interface StoredRecord<T extends Buffer | string = Buffer> extends Record
 }
 
 export interface WaitOptions {
-  /** The wait rejects after so many milliseconds of real time. Default 5000. */
+  /** The timeout of the wait, in milliseconds of real time. Default 5000. */
   timeoutMs?: number
 }
 
@@ -28,13 +28,15 @@ export interface RecordsOptions extends WaitOptions {
   partition?: number
   /** The least offset, in each partition. Default: its start. */
   from?: number
-  /** Waits until there are at least so many records, and for the topic if it does not exist yet. */
+  /**
+   * Waits until there are at least this many records, and for the topic if it does not exist yet.
+   */
   count?: number
   /** Reads like a consumer with `read_uncommitted`. Without transactions that changes nothing. */
   uncommitted?: boolean
 }
 
-/** A request must fit all the fields that are given. */
+/** A request must match all the fields that are given. */
 export interface FaultTarget {
   /** Default: all APIs. */
   api?: ApiName
@@ -52,21 +54,25 @@ export interface FaultTarget {
 /** The effect of a fault on a request. A fault has exactly one of these. */
 export type FaultAction =
   | {
-      /** Answers with this error of Kafka, by its name or its code, and does nothing. */
+      /**
+       * Responds with this Kafka error, given by name or code, and does not process the request.
+       */
       error: KafkaErrorName | number
-      /** Does the work first. */
+      /** Processes the request before it responds with the error. */
       after?: boolean
     }
   | {
-      /** Closes the connection: before the work, or after it. */
+      /** Closes the connection: before the request is processed, or after it. */
       drop: 'request' | 'answer'
     }
   | {
-      /** Holds the request, and those behind it on its connection, for so long. */
+      /** Delays the request, and those behind it on its connection, by this many milliseconds. */
       delayMs: number
     }
   | {
-      /** Holds the request, and those behind it on its connection, until this has settled. */
+      /**
+       * Delays the request, and those behind it on its connection, until this promise has settled.
+       */
       until: PromiseLike<unknown>
     }
 
@@ -75,15 +81,15 @@ export type FaultOptions = FaultTarget & FaultAction
 
 /** Reading `reached` or `done` begins a wait, which rejects after the fault's `timeoutMs`. */
 export interface Fault extends Disposable {
-  /** The requests that the fault has met so far. */
+  /** The number of requests that the fault has matched so far. */
   readonly count: number
-  /** Resolves when the fault has met its first request, which it may still hold. */
+  /** Resolves when the fault has matched its first request, which it may still be delaying. */
   readonly reached: Promise<void>
   /**
-   * Resolves when the fault has met `times` requests, and is through with them. Rejects if it was
+   * Resolves when the fault has matched `times` requests, and is done with them. Rejects if it was
    * ended before. With `times: Infinity` it resolves after end().
    */
   readonly done: Promise<void>
-  /** The fault meets no further request, and those that it holds are carried out. */
+  /** Ends the fault. It matches no further request, and those that it is delaying are processed. */
   end(): void
 }

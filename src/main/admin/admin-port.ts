@@ -37,7 +37,7 @@ export interface AdminOptions {
 
 export interface AdminPort {
   readonly port: number
-  /** Ends all connections. Operations that clients have begun go on. */
+  /** Ends all connections. Operations that clients have begun continue. */
   close(): Promise<void>
 }
 

@@ -58,21 +58,21 @@ export interface StatusPageOptions {
   prices?: { write: number; read: number }
   /** Your own metrics in the text format of Prometheus. /metrics has them after the store's. */
   metrics?: () => string | Promise<string>
-  /** Your own condition for /healthz, which answers 503 unless this returns true. */
+  /** Your own condition for /healthz, which responds with 503 unless this returns true. */
   isReady?: () => boolean | Promise<boolean>
 }
 
 /** The options that only a program can give, and no config file. */
 type Hooks = Pick<StatusPageOptions, 'metrics' | 'isReady'>
 
-/** A page of your own. It takes the path `/`, and the store's page moves to `/metastore`. */
+/** A page of your own. It gets the path `/`, and the store's page moves to `/metastore`. */
 export interface StatusFront {
   /** Returns the HTML, once. Scripts and styles must be inline, and may reach only this port. */
   page(): string
   /** The paths of its data, such as `/topics`. They have the same protection as the page. */
   readonly paths: readonly string[]
   /**
-   * Answers a GET of one of `paths` with an HTTP status, and a value that is sent as JSON.
+   * Responds to a GET of one of `paths` with an HTTP status, and a value that is sent as JSON.
    * @param isTrusted the request has the token, or comes straight from this machine
    * @param signal aborts when the connection closes, for example because the user has cancelled
    */
@@ -134,7 +134,7 @@ export const checkStatusOptions: Check<CheckedStatusOptions> = object(FIELDS)
 /**
  * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
  * (docs/run/metrics.md). The port closes with the store, and keeps the process running until then.
- * @param store the promise of a store that is still opening lets the port answer probes meanwhile.
+ * @param store the promise of a store that is still opening lets the port serve probes meanwhile.
  *   The call then resolves when the store is open, and rejects if that fails
  * @param front a page of your own, shown in front of the store's
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED

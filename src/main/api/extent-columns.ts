@@ -13,7 +13,7 @@ const ROWS_MAX = 1_000_000
  * `i`. A query that has failed is in `errors`, and its numbers are NaN.
  */
 export class ExtentColumns {
-  /** The most queries of a call. */
+  /** The maximum number of queries in one call. */
   readonly capacity: number
   readonly baseOffsets: Float64Array
   readonly lastOffsets: Float64Array
@@ -26,7 +26,7 @@ export class ExtentColumns {
   readonly objectIds: Uint8Array
   /** The queries of the last call that have failed, by row. */
   readonly errors: Map<number, MetastoreError> = new Map()
-  /** How many rows the last call has answered; 0 while it waits, and when it was rejected. */
+  /** The number of rows that the last call has filled. It is 0 until that call has succeeded. */
   length = 0
 
   /** @throws INVALID_REQUEST unless `capacity` is from 1 to 1 000 000 */
@@ -42,7 +42,7 @@ export class ExtentColumns {
     this.objectIds = new Uint8Array(capacity * UUID_BYTES)
   }
 
-  /** @throws the error of the row's query; INVALID_REQUEST for a row without an answer */
+  /** @throws the error of the row's query; INVALID_REQUEST for a row without a result */
   objectId(row: number): ObjectId {
     if (this.length === 0)
       throw invalidRequest(
@@ -54,7 +54,10 @@ export class ExtentColumns {
     return formatUuid(this.objectIds, row * UUID_BYTES)
   }
 
-  /** A row as findByOffset() answers it. @throws as objectId() */
+  /**
+   * A row in the form that findByOffset() returns.
+   * @throws as objectId()
+   */
   location(row: number): ExtentLocation {
     return locatedExtent(
       this.objectId(row),

@@ -7,7 +7,7 @@ const SCHEME = 'memory:'
 
 /**
  * Frees a bucket in memory, which the process otherwise keeps until it ends. Close its stores
- * first. An unknown bucket is no error.
+ * first. An unknown bucket is not an error.
  * @param objectStore the option that named it: 'memory:name'
  * @throws INVALID_REQUEST for any other kind of bucket
  */

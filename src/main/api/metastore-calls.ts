@@ -16,7 +16,10 @@ import { PARTITION_MAX, shardsOfTopic } from './router.ts'
 const SHARDS_OF_TOPIC_MAX = 1_000_000
 
 export abstract class MetastoreCalls extends MetastoreWrites {
-  /** Puts and gets the data of objects, in the metastore's own bucket. */
+  /**
+   * Uploads and reads the data of objects, in the metastore's own bucket.
+   * @group Append
+   */
   readonly objects: ObjectData
   readonly #engine: WriteEngine
   readonly #leaderOf: (shard: number) => Leader | undefined
@@ -36,8 +39,9 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   }
 
   /**
-   * A partition for many calls: its id is checked and hashed only once.
+   * Returns a handle for many calls to one partition. Its id is validated and hashed only once.
    * @throws INVALID_REQUEST
+   * @group Look up offsets
    */
   partition(topicId: AnyId, partition: number): Partition {
     const routed = this.router.route({ topicId, partition }, 'topicPartition')
@@ -45,17 +49,19 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   }
 
   /**
-   * Makes one confirmation for all reads of a request, in each shard of these partitions. Pass the
-   * result as the options of those reads. They then see every write that was acknowledged before
-   * this call, and need no confirmation of their own. They may also see newer writes, and do not
-   * wait for your writes in flight. On a node without a replica, each read goes to the leader.
+   * Confirms that this node's data is current, once for all reads of a request, in each shard of
+   * these partitions. Pass the result as the options of those reads. They then see every write that
+   * was acknowledged before this call, and need no confirmation of their own. They may also see
+   * newer writes, and do not wait for your writes in flight. On a node without a replica, each read
+   * goes to the leader.
    *
-   * Use the result only for these partitions, and for one request: it does not hold after this node
-   * has lost its replica. If the confirmation of a replica fails, the result asks for linearizable
-   * reads. Where a node has replicas of only some shards, make one barrier for each shard.
-   * Otherwise the reads of the shards that it follows ask the leader too.
+   * Use the result only for these partitions, and for one request: it is no longer valid after this
+   * node has lost its replica. If the confirmation of a replica fails, the result asks for
+   * linearizable reads. Where a node has replicas of only some shards, make one barrier for each
+   * shard. Otherwise the reads of the shards that it follows ask the leader too.
    * @param options apply to this call, and are not part of its result
    * @throws UNAVAILABLE when this node has no replica of a shard, and does not reach its leader
+   * @group Fetch
    */
   async readBarrier(
     partitions: readonly TopicPartition[],
@@ -70,7 +76,10 @@ export abstract class MetastoreCalls extends MetastoreWrites {
     return { consistency: needed.includes('leader') ? 'leader' : 'stale' }
   }
 
-  /** The shard of a topic partition. It never changes, and is the same on every node. */
+  /**
+   * The shard of a topic partition. It never changes, and is the same on every node.
+   * @group Shards and leaders
+   */
   shardOf(tp: TopicPartition): number {
     return this.router.route(tp, 'topicPartition').shard
   }
@@ -78,6 +87,7 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   /**
    * shardOf() for `count` partitions of a topic, at most 1 000 000, from partition `first` on. It
    * is faster, and the store keeps nothing of the topic: use it to describe topics, or to try ids.
+   * @group Shards and leaders
    */
   shardsOfTopic(topicId: AnyId, count: number, first = 0): number[] {
     const id = formatUuid(checkId(topicId, 'topicId'))
@@ -87,9 +97,10 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   }
 
   /**
-   * The node that leads a shard, as far as this node knows, and its term of Raft. Undefined: none
-   * is known, for example during an election. A node names itself only while it takes writes; then
-   * reads on it see everything that was committed before its term.
+   * The node that leads a shard, as far as this node knows, and its Raft term. The result is
+   * undefined if no leader is known, for example during an election. A node names itself only while
+   * it accepts writes, and then reads on it see everything that was committed before its term.
+   * @group Shards and leaders
    */
   leaderOf(shard: number): { readonly nodeId: number; readonly term: number } | undefined {
     const leader = this.#leaderOf(checkNumber(shard, 'shard', this.shardCount - 1))
@@ -100,17 +111,18 @@ export abstract class MetastoreCalls extends MetastoreWrites {
 /**
  * The result of Metastore.attach(): the store on another thread. It has all reads and writes of a
  * Metastore, and `partition`, `records`, `objects`, `shardOf`, `leaderOf`, `closed` and `close`.
- * close() ends only this attachment. Calls under way and watches keep the thread running.
+ * close() ends only this attachment. Calls in flight and watches keep the thread running.
  *
  * These things differ from the owner's thread:
  *
- * - A write that a `signal` aborts is INDETERMINATE once it has left the thread, also while it
- *   waits for room. A terminated thread's unanswered writes may be applied or not.
- * - After its event loop has stood still over several flushes, a synchronous call blocks once until
- *   the owner has sent the newest state. After 5 s it is UNAVAILABLE.
+ * - A write that a `signal` aborts fails with INDETERMINATE once it has left the thread, also while
+ *   it waits for capacity. The writes that a terminated thread had in flight may or may not be
+ *   applied.
+ * - After its event loop was blocked during several flushes, a synchronous call blocks once until
+ *   the owner has sent the newest state. After 5 s it fails with UNAVAILABLE.
  * - In a cluster the owner confirms linearizable reads, unless the node holds a read lease.
  * - It has no metrics(). Those of the owner include its calls and reads, until its close().
- * - A subscriber of `waymark:call` hears only the calls of its own thread.
+ * - A subscriber of `waymark:call` sees only the calls of its own thread.
  */
 export class AttachedMetastore extends MetastoreCalls {
   constructor(engine: AttachedEngine) {

@@ -41,16 +41,17 @@ export interface ByteRange {
 
 export interface PutObjectOptions extends TransferOptions {
   /**
-   * You leave the data unchanged until the call has settled. An I/O thread then reads the pieces
-   * that lie in a SharedArrayBuffer where they are, and this thread copies only the others. A call
-   * with `signal` or `timeoutMs` may end before the thread does, so it copies all. Default: false.
+   * Avoids a copy, if you leave the data unchanged until the call has settled. An I/O thread then
+   * reads the pieces that lie in a SharedArrayBuffer where they are, and this thread copies only
+   * the others. A call with `signal` or `timeoutMs` may end before the thread does, so it copies
+   * all. Default: false.
    */
   lend?: boolean
 }
 
 export interface GetObjectOptions extends TransferOptions {
   /**
-   * Memory for the bytes; the result is a view on its beginning. Leave it alone until the call has
+   * A buffer for the bytes. The result is a view on its beginning. Do not use it until the call has
    * settled. After that nothing writes it, and after a failure it may have any contents. An I/O
    * thread fills a SharedArrayBuffer directly, unless the call has `signal` or `timeoutMs`.
    */
@@ -75,12 +76,13 @@ export class ObjectData {
   }
 
   /**
-   * Stores an object of at most 256 MiB, in one piece or several, under an id of
-   * preregisterObjects(). When the promise resolves, the object is durable: pass its extents to
-   * addObjects(). The data is copied before the call returns, so you can use its memory again at
-   * once, unless you `lend` it or `overload` is 'wait'. Putting the same bytes again succeeds.
+   * Stores an object of at most 256 MiB, in one piece or several, under an id from newObjectId(), a
+   * builder or preregisterObjects(). When the promise resolves, the object is durable, and you can
+   * commit it with append() or addObjects(). The data is copied before the call returns, so you can
+   * use its memory again at once, unless you `lend` it or `overload` is 'wait'. Putting the same
+   * bytes again succeeds.
    * @throws CONFLICT when the object has other bytes; OVERLOADED. After UNAVAILABLE (the bucket
-   *   fails) or INDETERMINATE (the options have ended the call) it may be stored all the same: put
+   *   fails) or INDETERMINATE (the options have ended the call) it may still have been stored: put
    *   the same data again, and never use the id for other data
    */
   async put(
@@ -104,8 +106,9 @@ export class ObjectData {
   }
 
   /**
-   * An object, or `sizeBytes` bytes of it from `position` on; at most 256 MiB. The range may be an
-   * answer of findByOffset(): `get(found.objectId, found)`. The bytes are yours.
+   * Reads an object, or `sizeBytes` bytes of it from `position` on, up to 256 MiB. The range may be
+   * an extent from planFetch() or findByOffset(): `get(extent.objectId, extent)`. You may modify
+   * the result.
    * @throws OUT_OF_RANGE when the bucket has no such object, or it ends before the range does. The
    *   object may have been replaced: look the offset up again; OVERLOADED; UNAVAILABLE
    */

@@ -16,7 +16,7 @@ const RANGE_FIELDS: ReadonlySet<string> = new Set<keyof RecordRange>([
   ...(['gt', 'gte', 'lt', 'lte', 'reverse', 'limit'] as const),
 ])
 
-/** With both `gt` and `gte` the inclusive bound counts; the same for `lt` and `lte`. */
+/** With both `gt` and `gte` the inclusive bound applies, and so it does with `lt` and `lte`. */
 export interface RecordRange {
   gt?: RecordKey
   gte?: RecordKey

@@ -4,7 +4,7 @@ import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
 import type { ApiShard } from './router.ts'
 
 /**
- * The result of RecordStore.snapshot(), good for all records of its shard. Release it after use:
+ * The result of RecordStore.snapshot(), valid for all records of its shard. Release it after use:
  * the shard keeps the old rows that it sees until then.
  */
 export class RecordSnapshot implements Disposable {
@@ -17,7 +17,7 @@ export class RecordSnapshot implements Disposable {
     this.#live = shard.takeSnapshot()
   }
 
-  /** Reads that began before still get their answers. May be called again. */
+  /** Releases the snapshot. Reads in flight still complete. It is safe to call this twice. */
   release(): void {
     this.#isReleased = true
     this.#live.release()

@@ -57,7 +57,7 @@ const KEYS_PER_READ = 1024
 const RECORD_READ_FIELDS: ReadonlySet<string> = new Set([...READ_FIELDS, 'snapshot'])
 
 export interface RecordReadOptions extends ReadOptions {
-  /** Reads the rows as snapshot() found them. Absent: the newest state. */
+  /** Reads the rows as snapshot() found them. Without it, a read sees the newest state. */
   snapshot?: RecordSnapshot
 }
 
@@ -72,8 +72,8 @@ const PLACES_MAX = 1024
 
 /**
  * The result of `records(kind)`: rows of your own beside the metadata of a partition, which need
- * not exist. Keys have 0 to 4096 bytes, and a string stands for its UTF-8. Values have at most 1
- * MiB. Writes to a removed topic are CONFLICT.
+ * not exist. Keys have 0 to 4096 bytes, and a string stands for its UTF-8. Values have at most
+ * 1 MiB. Writes to a removed topic fail with CONFLICT.
  */
 export class RecordStore {
   readonly #kind: Uint8Array
@@ -280,13 +280,13 @@ export class RecordStore {
   }
 
   /**
-   * Keeps the present state of the partition's shard: every acknowledged write, and none that is
-   * under way. Pass it as the option `snapshot` to reads of any kind of records in that shard.
-   * Release it after use, because the shard keeps old rows until then.
+   * Keeps the current state of the partition's shard: every acknowledged write, and none that is in
+   * flight. Pass it as the option `snapshot` to reads of any kind of records in that shard. Release
+   * it after use, because the shard keeps old rows until then.
    *
    * In a cluster it belongs to this node's replica, so a follower's may lack the newest writes.
-   * Reads with it are UNAVAILABLE once another node has flushed or compacted the shard, and on a
-   * read replica once a newer manifest has replaced its tables.
+   * Reads with it fail with UNAVAILABLE once another node has flushed or compacted the shard, and
+   * on a read replica once a newer manifest has replaced its tables.
    */
   snapshot(tp: TopicPartition): RecordSnapshot {
     const { shard } = this.#placeOf(tp)
@@ -301,10 +301,10 @@ export class RecordStore {
    * changes: nothing is missed, and a change may come twice. A change comes when reads on this node
    * see it, whichever node leads.
    *
-   * The loop gets UNAVAILABLE when its reader is 16 MiB behind, when this node was away for long,
-   * or when the shard has moved to other nodes: read again, and watch anew. Leaving the loop ends
-   * the watch, as do return(), the signal (AbortError) and close() (CLOSED). On an attached thread,
-   * the call blocks until the owner has begun the watch.
+   * The loop gets UNAVAILABLE when its reader is 16 MiB behind, when this node was disconnected for
+   * a long time, or when the shard has moved to other nodes: read again, and start a new watch.
+   * Leaving the loop ends the watch, as do return(), the signal (AbortError) and close() (CLOSED).
+   * On an attached thread, the call blocks until the owner has begun the watch.
    * @throws INVALID_REQUEST, also on a read replica; UNAVAILABLE when this node has no replica of
    *   the partition's shard
    */
@@ -331,17 +331,17 @@ export class RecordStore {
     await this.batch(tp, [{ type: 'put', key, value }], options)
   }
 
-  /** Succeeds also when there is no such row. */
+  /** Deletes a row. It also succeeds if there is no such row. */
   async delete(tp: TopicPartition, key: RecordKey, options?: LeaderOptions): Promise<void> {
     if (options !== undefined) checkOptionFields(options, LEADER_FIELDS)
     await this.batch(tp, [{ type: 'delete', key }], options)
   }
 
   /**
-   * Applies all operations or none. Of several operations on one key the last one counts. Without
+   * Applies all operations or none. If a key has several operations, the last one wins. Without
    * operations it only compares `expect`, or confirms that `leaderTerm` still leads; give such a
-   * confirmation no `requestId`. Give a write with `expect` one, or its repetition finds its own
-   * rows and is CONFLICT.
+   * confirmation no `requestId`. Give a `requestId` to a write with `expect`, or its retry finds
+   * its own rows and fails with CONFLICT.
    * @throws CONFLICT, details {key}, when a row is not as `expect` says, and details {leaderTerm}
    *   in another term; nothing is written
    */

@@ -46,7 +46,7 @@ export interface WatchOptions {
 
 export interface RecordChange {
   key: Uint8Array
-  /** null: the row was deleted, or there was none. */
+  /** The new value, or null if the row was deleted or did not exist. */
   value: Uint8Array | null
 }
 
@@ -92,7 +92,7 @@ export class RecordWatch implements AsyncIterableIterator<RecordChange, undefine
     if (!this.#isEnded && signal !== undefined) listen(signal, this.#abortable)
   }
 
-  /** The next change. Its arrays are the caller's own. */
+  /** The next change. You may modify its arrays. */
   next(): Promise<Result> {
     const change = this.#waiting.shift()
     if (change !== undefined) {

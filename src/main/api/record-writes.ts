@@ -26,15 +26,18 @@ import {
 import type { ApiShard } from './router.ts'
 import { type CheckedWriteOptions, LEADER_FIELDS } from './write-options.ts'
 
-/** A row that must be as it is here, or the batch is not written. */
+/** A condition of a batch: it is written only if this row has this value. */
 export interface ExpectedRecord {
   key: RecordKey
-  /** null: there is no such row. */
+  /** The expected value, or null if the row must not exist. */
   value: Uint8Array | null
 }
 
 export interface RecordWriteOptions extends LeaderOptions {
-  /** CONFLICT, details {key}, and nothing is written, when one of these rows differs. */
+  /**
+   * If one of these rows differs, the call fails with CONFLICT and `details.key`, and writes
+   * nothing.
+   */
   expect?: ExpectedRecord[]
 }
 

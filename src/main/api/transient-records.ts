@@ -24,7 +24,7 @@ export interface TransientRecords {
   deletedIn(shard: number): DeletedRecords[]
   /**
    * Resolves when the records that the shard has now are deleted. A flush waits for that, at most a
-   * second. Undefined: they are not worth a wait.
+   * second. Return undefined if the flush should not wait.
    */
   whenDeleted(shard: number): Promise<unknown> | undefined
 }

@@ -28,8 +28,9 @@ const ROOM_OF_ONE: Readonly<Record<keyof WriteParts, number>> = {
 const PARTS = new Set(Object.keys(ROOM_OF_ONE) as (keyof WriteParts)[])
 
 /**
- * The room that a write of these parts takes at most. Rooms add up. A write is never refused for
- * its size while its room is within `store.writeRoomMax`.
+ * An upper bound of the memtable bytes that a write with these parts needs. You can add the bounds
+ * of several parts. A write whose bound is at most `store.writeRoomMax` is never rejected for its
+ * size.
  * @throws INVALID_REQUEST
  */
 export function roomOf(parts: WriteParts): number {

@@ -14,7 +14,7 @@ import {
 export interface CallMessage {
   /** As in the metrics: 'addObjects', 'records.get'. */
   call: string
-  /** Those of the caller: do not change them. */
+  /** The caller's arguments. Do not modify them. */
   arguments: readonly unknown[]
   clusterId: string | undefined
 }
@@ -41,7 +41,7 @@ export interface CompactionMessage {
 export interface LeaderMessage {
   clusterId: string
   shard: number
-  /** The node that leads; undefined: this node knows none. */
+  /** The leader, or undefined if this node knows none. */
   nodeId: number | undefined
   term: number
 }

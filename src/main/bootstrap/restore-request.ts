@@ -11,8 +11,8 @@ export interface RestoreFrom {
   /** Default 'latest'. */
   at?: RestorePoint
   /**
-   * Skips damaged and missing objects: a shard may begin empty, or end before a tail object that
-   * is damaged or missing. The report says so. Default false.
+   * Skips corrupt and missing objects: a shard may begin empty, or end before a tail object that is
+   * corrupt or missing. The report says so. Default false.
    */
   partial?: boolean
 }

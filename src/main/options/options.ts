@@ -59,46 +59,58 @@ export interface MetastoreOptions extends OldOptions {
   gcs?: GcsOptions
   /** How to reach 'azblob://', which needs the package @azure/storage-blob. */
   azure?: AzureOptions
-  /** Shards, 1 to 1024; fixed when the cluster is created. Default 8. */
+  /**
+   * The number of shards, 1 to 1024, which is fixed when the cluster is created. More shards spread
+   * the writes over more workers and nodes. Each busy shard costs memtables and requests to the
+   * bucket, and an object belongs to one shard, so you upload more objects. Default 8.
+   */
   shards?: number
   /**
    * The shards of a new cluster when `shards` is absent. Unlike `shards`, it also opens a cluster
    * with another number: use it for the default of your own program. Default 8.
    */
   shardsIfNew?: number
-  /** 'fsync' (default): acknowledged = on disk. 'os': handed to the operating system. */
+  /**
+   * With 'fsync' (default), a write is on disk before it is acknowledged. With 'os', it is only
+   * handed to the operating system, which is faster, but a power failure may lose it.
+   */
   durability?: 'fsync' | 'os'
-  /** UUID. By default open() makes one for a new cluster, and finds that of an old one. */
+  /**
+   * The cluster's UUID. By default, open() creates one for a new cluster, and finds an existing
+   * one.
+   */
   clusterId?: string
-  /** For example pino's. By default nothing is logged. */
+  /** A logger such as pino's. By default nothing is logged. */
   logger?: Logger
-  /** The members of a cluster of several nodes. Absent: a cluster of this node alone. */
+  /** The members of a cluster of several nodes. Without it, this node is the only member. */
   cluster?: ClusterOptions
   /**
-   * Opens a copy of a dataDir that was made while the store was open. Only when the original is
-   * gone for good: what it acknowledged after the copy was made is lost. Default false.
+   * Opens a copy of a dataDir that was made while the store was open. Use it only if the original
+   * is permanently lost, because the writes that it acknowledged after the copy was made are lost
+   * too. Default false.
    */
   takeOver?: boolean
-  /** Milliseconds that open() waits for a bucket that does not answer. Default 30 000. */
+  /** Milliseconds that open() waits for a bucket that does not respond. Default 30 000. */
   openTimeoutMs?: number
   /**
-   * What a write does when its shard has no room: 'fail' (default) with OVERLOADED at once, or
-   * 'wait' for its turn. Each write can choose by its own option `overload`.
+   * The behaviour of a write whose shard is at capacity. With 'fail' (default), it fails with
+   * OVERLOADED at once. With 'wait', it is queued. Each write can override this with its own option
+   * `overload`.
    */
   overload?: 'fail' | 'wait'
   /**
-   * What a write holds up while it waits for the bucket. 'shard' (default): all later calls to its
-   * shard, so they take effect in their order. 'partition': only those that depend on it; a crash,
-   * snapshot, watch or replica may then have a later write without it. In a cluster a node's calls
-   * pass each other only if both that node and the shard's leader say 'partition'.
+   * Which later calls wait behind a write that has to read from the bucket. With 'shard' (default),
+   * all calls to its shard wait, so they take effect in their order. With 'partition', only those
+   * that depend on it wait, but a crash, snapshot, watch or replica may show a later write without
+   * it. In a cluster, a node's calls overtake each other only if both that node and the shard's
+   * leader use 'partition'.
    */
   writeOrder?: 'shard' | 'partition'
   /**
-   * Which earlier writes a read waits for. 'shard': all writes to its shard, so its response also
-   * means that they have ended. 'partition': only those that could change its result. Reads see the
-   * same writes either way. With 'shard', lookups by offset or key still pass unrelated writes,
-   * unless `readPath` is 'worker'. Default: the value of `writeOrder`, but a read of a log then
-   * also waits for writes to its partition's records. Give all members of a cluster the same.
+   * Which earlier writes a read waits for: all writes to its shard, or with 'partition' only those
+   * that could change its result, which lowers its latency. Reads see the same writes either way.
+   * The default follows `writeOrder`; docs/store/calls.md, "Reads", has the details. Give all
+   * members of a cluster the same value.
    */
   readOrder?: 'shard' | 'partition'
   /**
@@ -108,56 +120,103 @@ export interface MetastoreOptions extends OldOptions {
    */
   dataFormatMax?: number
   // ---------------------------------------------------------------- performance
-  /** Worker threads for shards. Default: one per core but one, at most `shards`. */
+  /**
+   * The number of worker threads for the shards. More workers commit to more shards in parallel,
+   * which helps if they are the bottleneck and cores are idle. Each costs a heap of its own.
+   * Default: the number of cores minus one, at least 1 and at most `shards`.
+   */
   workers?: number
-  /** Threads that read and write the bucket, 1 to 64. Default 1 to 2. */
+  /**
+   * The number of threads that read and write the bucket, 1 to 64. More threads speed up flushes,
+   * compactions and transfers if those are limited by CPU time. Each costs a heap of its own, and
+   * competes with the workers for cores. Default 1 to 2.
+   */
   ioThreads?: { min?: number; max?: number }
-  /** Whether a slow request to the bucket is sent again, for at most a tenth more. Default true. */
+  /**
+   * Whether slow requests to the bucket are hedged with a second copy. That lowers the tail
+   * latency, and costs at most 10 % more requests. Default true.
+   */
   repeatSlowRequests?: boolean
-  /** Milliseconds between flushes: the recovery point without the tail. Default 600 000. */
+  /**
+   * Milliseconds between flushes. A longer interval makes fewer tables and bucket requests, but a
+   * restart or a restore has more writes to replay. With `tailIntervalMs: null`, it is also the
+   * recovery point objective. Default 600 000.
+   */
   flushIntervalMs?: number
   /**
-   * Milliseconds between puts of committed writes that are not flushed yet: how much a lost disk
-   * costs. Each shard that was written to costs a put per interval. Default 5 000; null: never, not
-   * even by close(), and a lost disk costs up to flushIntervalMs.
+   * Milliseconds between uploads of the committed writes that are not flushed yet. A longer
+   * interval saves requests, since each shard with new writes costs one put per interval. But you
+   * lose the writes of that time if all disks are lost, and read replicas lag more. Default 5 000.
+   * With null, nothing is uploaded, not even by close(), and up to `flushIntervalMs` of writes may
+   * be lost.
    */
   tailIntervalMs?: number | null
   /**
-   * Milliseconds for which close() may wait for the bucket, to ship the last writes and to finish
-   * overdue background work. Default 5 000; 0: close() uploads nothing.
+   * Milliseconds for which close() may wait for the bucket, to upload the last writes and to finish
+   * overdue background work. A longer time lets a slow bucket get them all, and may delay a
+   * shutdown by as much. Default 5 000. With 0, close() uploads nothing.
    */
   uploadOnCloseMs?: number
-  /** Size at which a shard's memtable is flushed, 64 KiB to 1 GiB. Default 32 MiB. */
+  /**
+   * The size at which a shard's memtable is flushed, 64 KiB to 1 GiB. Larger memtables need fewer
+   * flushes, compactions and bucket requests. They cost memory: a busy shard has two, and up to
+   * five while the bucket is slow. Default 32 MiB.
+   */
   memtableBytesMax?: number
-  /** Size of the log at which flushes begin; it grows on until they have ended. Default 1 GiB. */
+  /**
+   * The size of the write-ahead log that triggers flushes. The log keeps growing until they have
+   * finished. A larger log forces fewer flushes of half-empty memtables, but takes more disk space,
+   * and longer to replay at a restart. Default 1 GiB.
+   */
   logBytesMax?: number
-  /** Bytes of tables in the local cache, which is in dataDir. Default 4 GiB. */
+  /**
+   * The size of the table cache in dataDir. With a larger cache, fewer reads and writes wait for
+   * the bucket. It costs disk space. Default 4 GiB.
+   */
   cacheBytesMax?: number
-  /** Bytes of decompressed blocks of tables in memory, for all shards together. Default 64 MiB. */
+  /**
+   * The size of the cache of decompressed blocks, for all shards together. With a larger cache,
+   * fewer lookups read a file and decompress a block. It costs memory. Default 64 MiB.
+   */
   blockCacheBytesMax?: number
-  /** Bytes of the indexes and filters of tables in memory. Default 256 MiB. */
+  /**
+   * The memory for the indexes and filters of tables. Beyond it, indexes are read in pages. More
+   * memory therefore speeds up lookups in a very large store, and a small store does not use it.
+   * Default 256 MiB.
+   */
   tableMemoryBytesMax?: number
-  /** How tables are compressed. Default 'lz4'. */
+  /**
+   * The compression of tables. 'lz4' (default) saves space and traffic, and 'none' saves the CPU
+   * time for it.
+   */
   compression?: 'lz4' | 'none'
   /**
-   * Milliseconds between the moment when nothing refers to an object of the bucket any more and its
-   * deletion, so that reads under way can finish. Default 3 600 000.
+   * Milliseconds for which an unused object stays in the bucket. A longer delay lets slower reads
+   * in flight finish, and costs storage. Default 3 600 000.
    */
   garbageDelayMs?: number
-  /** Milliseconds between collections of garbage; null: only on request. Default 600 000. */
+  /**
+   * Milliseconds between garbage collections. A longer interval saves requests to the bucket, and
+   * garbage stays longer. With null, only collectGarbage() starts one. Default 600 000.
+   */
   garbageIntervalMs?: number | null
-  /** Milliseconds in which a preregistered object must be committed. Default 3 600 000. */
+  /**
+   * Milliseconds within which an object must be committed after it got its id. A longer time allows
+   * slower uploads, and abandoned objects stay longer. Default 3 600 000.
+   */
   preregistrationTtlMs?: number
   /**
    * Milliseconds for which append() remembers a producer in a partition after its last accepted
-   * batch. The node that is called decides, so give all members the same. Default 86 400 000.
+   * batch. A longer time lets producers pause longer, and keeps more rows. The value of the node
+   * that is called applies, so give all members the same one. Default 86 400 000.
    */
   producerTtlMs?: number
   /**
-   * Thread for reads that need memory only. 'auto' (default): the calling thread, unless a write
-   * under way could change the answer; 'worker': always the worker, so the event loop stays free.
-   * 'caller': as 'auto', but the calling thread also reads the local files of tables itself. That
-   * takes the least CPU time, and holds up the event loop whenever the page cache lacks a block.
+   * Which thread serves reads from memory. With 'auto' (default), the calling thread does, unless a
+   * write in flight could change the result. With 'worker', the shard's worker always does, which
+   * keeps the event loop free and costs a message. With 'caller', the calling thread also reads
+   * local table files. That takes the least CPU time, but blocks the event loop whenever the page
+   * cache lacks a block.
    */
   readPath?: 'auto' | 'worker' | 'caller'
 }

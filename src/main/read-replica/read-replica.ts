@@ -30,13 +30,14 @@ export class AttachedReadReplica extends ReplicaReads {
 }
 
 /**
- * Reads a cluster from its bucket, without its nodes. It has all reads of a Metastore, `records`
- * and `objects.get` included. Every read sees a committed state, and never an older one than a read
- * before it; lagMs() says how old it may be. The only consistency is 'stale'.
+ * Reads a cluster from its bucket, without its nodes. It has all reads of a {@link Metastore},
+ * including `planFetch`, `records` and `objects.get`. Every read sees a committed state, and never
+ * an older one than a read before it; lagMs() says how old it may be. The only consistency is
+ * 'stale'.
  *
- * While refreshes fail, their pauses double, up to a minute or the interval. If a lease could not
- * be renewed in time, a table may be deleted: a read then refreshes, and is CORRUPTION if that does
- * not help.
+ * While refreshes fail, the backoff between them doubles, up to a minute or the interval. If a
+ * lease could not be renewed in time, a table may be deleted: a read then refreshes, and fails with
+ * CORRUPTION if that does not help.
  */
 export class ReadReplica extends ReplicaReads {
   readonly #engine: ReplicaEngine
@@ -47,40 +48,51 @@ export class ReadReplica extends ReplicaReads {
   }
 
   /**
-   * Resolves when reads see everything that the bucket had at the call. Reads no table. A
-   * shard that has to wait for a flush, as refresh() describes, is logged and opens with its older
-   * state.
+   * Resolves when reads see everything that the bucket had at the call. It reads no table. A shard
+   * that has to wait for a flush, as refresh() describes, is logged and opens with its older state.
    * @throws INVALID_REQUEST for a wrong option, for a cluster that is not in the bucket (details
    *   {clusterIds: those that are}), and for a dataDir of another cluster or of a Metastore;
    *   CONFLICT when dataDir is open elsewhere; UNAVAILABLE or CORRUPTION when the bucket cannot be
    *   read
+   * @group Open and close
    */
   static async open(options: ReadReplicaOptions): Promise<ReadReplica> {
     return new ReadReplica(await ReplicaEngine.open(checkReplicaOptions(options)))
   }
 
-  /** Checks options as open() does, and opens nothing. @throws INVALID_REQUEST naming the option */
+  /**
+   * Validates options as open() does, without opening anything.
+   * @throws INVALID_REQUEST naming the option
+   * @group Open and close
+   */
   static checkOptions(options: ReadReplicaOptions): void {
     checkReplicaOptions(options)
   }
 
-  /** A value for attach(), as Metastore.share(). */
+  /**
+   * Returns a value for attach(), like Metastore.share().
+   * @group Worker threads
+   */
   share(): SharedStore {
     return this.#engine.share()
   }
 
-  /** Gives this thread the reads of a replica that another has shared, as Metastore.attach(). */
+  /**
+   * Gives this thread the reads of a replica that another has shared, as Metastore.attach().
+   * @group Worker threads
+   */
   static async attach(shared: SharedStore): Promise<AttachedReadReplica> {
     return new AttachedReadReplica(await AttachedEngine.attach(shared, 'read replica'))
   }
 
   /**
-   * Reads what is new in the bucket; later reads see everything that was there at the call. Also
-   * happens every refreshIntervalMs. Calls at the same time share one refresh.
-   * @throws UNAVAILABLE or CORRUPTION when the bucket cannot be read: reads go on as before.
-   *   UNAVAILABLE, details {shard, sequence, needsFlush: true}, when a shard has to wait for the
-   *   source's next flush, because its tail has a gap or does not fit into memory. Reads then see
-   *   that shard up to `sequence`, and all other shards completely
+   * Reads the new writes from the bucket, so that later reads see everything that was there at the
+   * call. This also happens every `refreshIntervalMs`. Concurrent calls share one refresh.
+   * @throws UNAVAILABLE or CORRUPTION when the bucket cannot be read; reads then continue with the
+   *   older state. UNAVAILABLE, details {shard, sequence, needsFlush: true}, when a shard has to
+   *   wait for the source's next flush, because its tail has a gap or does not fit into memory.
+   *   Reads then see that shard up to `sequence`, and all other shards completely
+   * @group Refresh
    */
   async refresh(options?: CallOptions): Promise<void> {
     const limits = checkCallOptions(options)
@@ -91,8 +103,9 @@ export class ReadReplica extends ReplicaReads {
 
   /**
    * How many milliseconds the replica may be behind the bucket, for the shard that is furthest
-   * behind. Add the current leader's `recoveryPointMs` for a bound on the lag behind the cluster.
-   * A late upload of a former leader counts there, and not here.
+   * behind. Add the current leader's `recoveryPointMs` for a bound on the lag behind the cluster. A
+   * late upload of a former leader counts there, and not here.
+   * @group Refresh
    */
   lagMs(): number {
     return this.#engine.lagMs()

@@ -43,11 +43,15 @@ export interface ReadReplicaOptions
   extends Pick<MetastoreOptions, keyof MetastoreOptions & (typeof SHARED_OPTIONS)[number]> {
   /** UUID of the cluster to read. */
   clusterId: string
-  /** Milliseconds between refreshes, at least 1. Default 5000. */
+  /**
+   * Milliseconds between refreshes, at least 1. A longer interval saves requests to the bucket, and
+   * the replica lags more. Default 5000.
+   */
   refreshIntervalMs?: number
   /**
-   * For how many milliseconds collection keeps the tables of a replica that has died, at least 100.
-   * Default 60 000.
+   * Milliseconds for which garbage collection keeps the tables of a replica that has crashed, at
+   * least 100. A longer lease needs fewer renewals, and garbage stays longer after a crash. Default
+   * 60 000.
    */
   leaseMs?: number
 }

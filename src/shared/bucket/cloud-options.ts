@@ -12,9 +12,10 @@ export interface GcsOptions {
 }
 
 /**
- * Without options, the variables of Azure's tools count: AZURE_STORAGE_CONNECTION_STRING, or
- * AZURE_STORAGE_ACCOUNT with AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN. An account without a
- * secret is reached with DefaultAzureCredential. Secrets are never logged, nor part of an error.
+ * Without options, the environment variables of Azure's tools apply:
+ * AZURE_STORAGE_CONNECTION_STRING, or AZURE_STORAGE_ACCOUNT with AZURE_STORAGE_KEY or
+ * AZURE_STORAGE_SAS_TOKEN. An account without a secret is reached with DefaultAzureCredential.
+ * Secrets are never logged, nor part of an error.
  */
 export interface AzureOptions {
   /** Name of the storage account. */

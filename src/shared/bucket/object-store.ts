@@ -3,21 +3,21 @@
  * first five methods. Keys are ASCII paths of at most 1024 bytes, as 'a/b/c'. They have no
  * backslash, and no segment is '.' or '..', begins with '.tmp', or has over 255 bytes.
  *
- * Every method rejects when the store fails. A missing object is no error. A call that was aborted
- * or failed may still take effect later; an aborted one rejects with the signal's reason.
+ * Every method rejects when the store fails. A missing object is not an error. A call that was
+ * aborted or failed may still take effect later; an aborted one rejects with the signal's reason.
  *
- * Waymark repeats a failed call with growing pauses, unless its error is INVALID_REQUEST, CONFLICT,
- * CLOSED or CORRUPTION, or has `details.isRefusal`. So do not report a passing conflict of the
- * service, such as S3's 409, as CONFLICT. A call is aborted after 30 s without progress, or 10 s
- * for tail objects and blocks of tables.
+ * Waymark retries a failed call with backoff, unless its error is INVALID_REQUEST, CONFLICT, CLOSED
+ * or CORRUPTION, or has `details.isRefusal`. So do not report a transient conflict of the service,
+ * such as S3's 409, as CONFLICT. A call is aborted after 30 s without progress, or 10 s for tail
+ * objects and blocks of tables.
  */
 export interface ObjectStore {
   /**
    * Writes a whole object; readers see all of it or none. The body must not change until the
-   * promise settles. With `ifNoneMatch`, the answer is 'exists' when there is an object, which
-   * stays. With `ifMatch`, the answer is 'changed' unless the object has that version. Of several
-   * conditional puts at the same time, exactly one is 'created'. When the promise has resolved,
-   * every later call sees the object, with its metadata.
+   * promise settles. With `ifNoneMatch`, the result is 'exists' when there is an object, which
+   * stays. With `ifMatch`, the result is 'changed' unless the object has that version. Among
+   * concurrent conditional puts, exactly one is 'created'. When the promise has resolved, every
+   * later call sees the object, with its metadata.
    */
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer>
   /**
@@ -31,12 +31,12 @@ export interface ObjectStore {
    * 'a-b/c'. A page may be short or empty; only `next: null` marks the end.
    */
   list(prefix: string, options?: ListOptions): Promise<ObjectPage>
-  /** Deletes objects; a missing one is no error. */
+  /** Deletes objects; a missing one is not an error. */
   delete(keys: readonly string[], options?: CallOptions): Promise<void>
   /**
-   * Deletes an object only if it has this version from head(), in one atomic step. The answer is
-   * 'changed' if it has another version; for a missing object either answer is right. Waymark uses
-   * it for keys that may be written again, after a probe. Without it, a checkpoint's name or a
+   * Deletes an object only if it has this version from head(), in one atomic step. The result is
+   * 'changed' if it has another version. For a missing object, either result is correct. Waymark
+   * uses it for keys that may be written again, after a probe. Without it, a checkpoint's name or a
    * cluster's id stays reserved for 5 minutes after a delete that has failed.
    */
   deleteIfMatch?(key: string, version: string, options?: CallOptions): Promise<DeleteAnswer>
@@ -50,8 +50,8 @@ export interface ObjectStore {
 export interface CallOptions {
   signal?: AbortSignal
   /**
-   * The store may call this whenever bytes have moved. The time limits of the call then begin
-   * anew, so that a large object gets through a slow link.
+   * The store may call this whenever bytes have moved. The timeouts of the call then restart, so
+   * that a large object gets through a slow link.
    */
   onProgress?: () => void
 }

@@ -11,10 +11,11 @@ export interface S3Credentials {
 }
 
 /**
- * Is called on the thread that has opened the store: before the first request, five minutes before
- * `expiration` or after half of a shorter time, and with `forceRefresh` when S3 refuses the keys.
- * While it fails, or takes over 10 s, the keys that still hold are used. Calls are a second apart.
- * The AWS SDK's providers call STS with `region`, `proxy` and `caFile`, unless they have their own.
+ * The provider is called on the thread that has opened the store: before the first request, five
+ * minutes before `expiration` or after half of a shorter time, and with `forceRefresh` when S3
+ * rejects the keys. While it fails, or takes over 10 s, the keys that are still valid are used.
+ * Calls are a second apart. The AWS SDK's providers call STS with `region`, `proxy` and `caFile`,
+ * unless they have their own.
  */
 export interface S3CredentialsProvider {
   (options?: { forceRefresh?: boolean }): Promise<S3Credentials>
@@ -44,11 +45,12 @@ export interface S3Options {
   serverSideEncryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse'
   /** ARN, id or alias of the KMS key for every put. A key of another account needs its ARN. */
   kmsKeyId?: string
-  /** The 12 digits of an AWS account. S3 refuses every request if another one owns the bucket. */
+  /** The 12 digits of an AWS account. S3 rejects every request if another one owns the bucket. */
   expectedBucketOwner?: string
   /**
-   * URL of a proxy that takes CONNECT, with its login if it has one: 'http://me:secret@proxy:3128'.
-   * Requests to STS go through it too. Default: none, whatever HTTPS_PROXY says.
+   * URL of a proxy that supports CONNECT, with its credentials if it needs any:
+   * 'http://me:secret@proxy:3128'. Requests to STS go through it too. Default: none, whatever
+   * HTTPS_PROXY says.
    */
   proxy?: string
   /**

@@ -56,7 +56,7 @@ export interface ListenerOptions {
   advertise?: { host: string; port?: number }
   /** Default: no TLS. */
   tls?: ListenerTlsOptions
-  /** Clients must log in by one of these mechanisms. Default: they do not log in. */
+  /** Clients must authenticate by one of these mechanisms. Default: no authentication. */
   sasl?: readonly SaslMechanism[]
   /**
    * Allows PLAIN and OAUTHBEARER without TLS beyond loopback, where others can read passwords and

@@ -13,12 +13,12 @@ import {
 import type { CheckedListener } from '../logins/listener-options.ts'
 
 /**
- * The issuer whose tokens the listeners with OAUTHBEARER take. A token is a JWT that is signed by
+ * The issuer whose tokens the listeners with OAUTHBEARER accept. A token is a JWT that is signed by
  * RSA, ECDSA or Ed25519, and has `exp`. Its `nbf` may be 30 s ahead of the broker's clock. The
  * client's SASL extensions are ignored.
  */
 export interface OAuthOptions {
-  /** A token's `iss` must be this, letter by letter. */
+  /** A token's `iss` must be exactly this. */
   issuer: string
   /** A token's `aud`, or its `audienceClaim`, must have this, or one of these. */
   audience: string | readonly string[]
@@ -26,7 +26,7 @@ export interface OAuthOptions {
   audienceClaim?: string
   /**
    * The address of the issuer's public keys, as a JSON Web Key Set. A fetch takes at most 4 s and
-   * 1 MiB, and follows no redirect. The broker also starts while the issuer is away.
+   * 1 MiB, and follows no redirect. The broker also starts while the issuer is unreachable.
    */
   jwksUrl?: string
   /** Instead of `jwksUrl`: a file with that set. */
@@ -37,8 +37,8 @@ export interface OAuthOptions {
    */
   jwksTokenFile?: string
   /**
-   * URL of a proxy for `jwksUrl` that takes CONNECT, with its login if it has one. Default: none,
-   * whatever HTTPS_PROXY says.
+   * URL of a proxy for `jwksUrl` that supports CONNECT, with its credentials if it needs any.
+   * Default: none, whatever HTTPS_PROXY says.
    */
   proxy?: string
   /** The authorities, as PEM, to trust for `jwksUrl` and its proxy. Default: those of Node. */
@@ -48,9 +48,9 @@ export interface OAuthOptions {
   /** The claim that names the user. Default: `sub`. */
   principalClaim?: string
   /**
-   * The keys are read again so often, which ends those that the issuer has withdrawn. A token that
-   * fits no known key has them read at once: three times in a row, then once in 5 s.
-   * Default 300 000 ms.
+   * The interval at which the keys are fetched again, which drops those that the issuer has
+   * revoked. A token that matches no known key triggers a fetch at once: three times in a row, then
+   * once in 5 s. Default 300 000 ms.
    */
   refreshMs?: number
 }
