@@ -5,13 +5,15 @@ import { durationText } from '../base/units.ts'
 import { command, listOf, parseDuration, parseMemory, wholeNumber } from './arguments.ts'
 import { ENDPOINT_HELP } from './connect.ts'
 import { BENCH_PAGE, bench } from './tuning/bench.ts'
-import { CALL_KINDS, type Mix, mixText } from './tuning/mix.ts'
+import { CALL_KINDS, CALL_MEANINGS, type Mix, mixText } from './tuning/mix.ts'
 import { ELECTION_TIMEOUT_MS, RTT_MS_MAX } from './tuning/trial-network.ts'
 import { SWEEPS, tune } from './tuning/tune.ts'
+import { PRODUCERS_DEFAULT } from './tuning/workload.ts'
 
 const DEFAULT_MIX: Mix = { commit: 1, lookup: 20, put: 1, get: 1 }
 const THREADS_MAX = 64
 const NODES_MAX = 15
+const PRODUCERS_MAX = 1_000_000
 const RATE_MAX = 1_000_000_000
 const SKEW_MAX = 10
 /** No timer can wait for 25 days. */
@@ -25,6 +27,7 @@ export function addTuningCommands(program: Command): void {
     'waymark bench',
     'waymark bench --threads 0,2,4 --workers 1,2 --shards 8',
     'waymark bench --mix commit=1 --callers 1024 -c node-1.yaml --dir /mnt/nvme',
+    'waymark bench --mix append=1,fetch=2 --nodes 3 --leaderless',
     'waymark bench --nodes 3 --skew 1 --rate 10000,20000,40000',
     'waymark bench --nodes 3 --rtt 2ms --read-leases',
     'waymark bench -c broker.yaml --bucket s3://my-bucket/trials --extents 50000000',
@@ -57,22 +60,33 @@ export function addTuningCommands(program: Command): void {
 }
 
 function withTrialOptions(declared: Command, defaultTime: string): Command {
-  const mix = new Option('--mix <weights>', `the shares of ${KINDS.join(', ')}`)
+  const mix = new Option('--mix <weights>', 'the shares of the calls that are listed below')
   const mixFrom = new Option('--mix-from <file>', "take the mix from a broker's saved /metrics")
   const time = new Option('--time <duration>', 'how long one trial measures')
   const counts = listOf(1, CLUSTER_SHARDS_MAX)
+  const meanings = Object.entries(CALL_MEANINGS).map(
+    ([kind, text]) => `  ${kind.padEnd(10)} ${text}`,
+  )
   return declared
+    .addHelpText('after', `\nCalls of --mix:\n${meanings.join('\n')}`)
     .addOption(mix.argParser(parseMix).default(DEFAULT_MIX, mixText(DEFAULT_MIX)))
     .addOption(mixFrom.conflicts('mix'))
     .option('--partitions <count>', 'Kafka partitions', wholeNumber(1, 1_000_000), 1000)
     .option('--extents <count>', 'extents in the store at the start', wholeNumber(1), 300_000)
     .option('--skew <exponent>', "hot partitions, by Zipf's law; 0 is even", parseSkew, 0)
     .option('--callers <count>', 'concurrent calls in flight', wholeNumber(1, 10_000), 256)
+    .option(
+      '--producers <count>',
+      'idempotent producers of each partition, in appends',
+      wholeNumber(0, PRODUCERS_MAX),
+      PRODUCERS_DEFAULT,
+    )
     .option('--threads <counts>', 'calling threads; 0 is the main thread', listOf(0, THREADS_MAX))
     .option('--workers <counts>', 'shard workers, as in 1,2,4', counts)
     .option('--shards <counts>', 'shards, as in 4,8', counts)
     .addOption(time.argParser(parseTrialTime).default(parseDuration(defaultTime), defaultTime))
     .option('--nodes <count>', 'members of a cluster, each a process', wholeNumber(1, NODES_MAX), 1)
+    .option('--leaderless', 'each node calls for all shards, not only for those that it leads')
     .option('--rtt <duration>', 'a network round trip between the nodes, as in 2ms', parseRtt)
     .option('--bucket <url>', 'work below a new prefix of this bucket; default: a folder in --dir')
     .option('--endpoint <url>', ENDPOINT_HELP)

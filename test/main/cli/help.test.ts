@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { CALL_KINDS } from '../../../src/main/cli/tuning/mix.ts'
 import { ROOT, Shell, without } from './shell.ts'
 
 test('bash completes commands and flags, and all commands are documented', async () => {
@@ -22,6 +23,16 @@ test('bash completes commands and flags, and all commands are documented', async
   for (const name of (await complete('""')).split(' '))
     assert.match(page, new RegExp(`[|,] \`${name}\\b`))
   assert.match(await shell.out('waymark members add --help'), /\nExamples:\n {2}waymark /)
+})
+
+test('the help of bench and tune explains each call of a mix', async () => {
+  await using shell = await Shell.open()
+  for (const command of ['bench', 'tune']) {
+    const [, calls] = (await shell.out(`waymark ${command} --help`)).split('\nCalls of --mix:')
+    for (const kind of Object.keys(CALL_KINDS)) {
+      assert.match(calls, new RegExp(`^  ${kind} +\\w+\\(\\).{10,}$`, 'm'))
+    }
+  }
 })
 
 test('fish completes commands and flags', { skip: without('fish') }, async () => {

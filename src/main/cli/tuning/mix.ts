@@ -19,15 +19,32 @@ export const CALL_KINDS = {
   scan: ['records.page', 'listExtents'],
   retention: ['setStartOffset'],
   walk: ['getLevelingInfo', 'getCompactionInfo', 'getOffsetForBytes'],
+  append: ['append'],
+  fetch: ['planFetch'],
 } as const
 export type CallKind = keyof typeof CALL_KINDS
-export const READ_KINDS: readonly CallKind[] = ['lookup', 'get', 'scan', 'walk']
+export const READ_KINDS: readonly CallKind[] = ['lookup', 'get', 'scan', 'walk', 'fetch']
+
+/** For `--help`: the call that a trial makes for each kind (workload.ts). */
+export const CALL_MEANINGS: Readonly<Record<CallKind, string>> = {
+  append: 'append() of an object with a batch for each of ten partitions',
+  fetch: 'planFetch() of ten partitions, with up to four extents of each',
+  commit: 'addObjects() of an object with an extent for each of ten partitions',
+  lookup: 'findByOffset(), mostly of one of the newest extents',
+  put: 'records().put() of 100 bytes, like the commit of a consumer offset',
+  get: 'records().get() of such a value',
+  scan: 'records().scan() of ten such values',
+  retention: 'setStartOffset(), which drops the oldest extents of a partition',
+  walk: 'getLevelingInfo(), which searches up to 1000 extents for small ones',
+}
 
 /** Weights: `{ commit: 1, lookup: 20 }` is one commit for 20 lookups. */
 export type Mix = Partial<Record<CallKind, number>>
 
-/** A trial makes these for its commits. */
-const IMPLIED: readonly string[] = ['preregisterObjects']
+/** A trial makes these for its commits and appends. */
+const IMPLIED: readonly string[] = ['preregisterObjects', 'newObjectId']
+/** In a trial, each of these is one call with ten partitions of its own. */
+const COUNTED_ONCE: readonly (CallKind | undefined)[] = ['commit', 'append', 'fetch']
 /** Calls of any number of rows. */
 const BATCHES: readonly string[] = [
   ...['findByOffsets', 'findByOffsetsInto'],
@@ -57,8 +74,7 @@ export function mixOfMetrics(text: string): MeasuredMix {
   const { mix, leftOut, withoutRows }: MeasuredMix = { mix: {}, leftOut: {}, withoutRows: [] }
   for (const [call, count] of countsByCall(text, 'waymark_calls_total')) {
     const [kind] = kinds.find(([, calls]) => calls.includes(call)) ?? []
-    // A commit of a trial is one call too, and has ten extents of its own.
-    const weight = kind === 'commit' ? count : (rows.get(call) ?? count)
+    const weight = COUNTED_ONCE.includes(kind) ? count : (rows.get(call) ?? count)
     if (kind !== undefined) mix[kind] = (mix[kind] ?? 0) + weight
     else if (!IMPLIED.includes(call)) leftOut[call] = count
     if (BATCHES.includes(call) && !rows.has(call)) withoutRows.push(call)

@@ -26,7 +26,8 @@ export interface RequestTally {
 }
 
 export interface NodeUse {
-  figures: NodeFigures
+  /** A shard's rate is not known here, because other nodes may call it too. */
+  figures: Omit<NodeFigures, 'shards'> & { shards: { shard: number; worker: number }[] }
   requests: Partial<Record<keyof ObjectStore, RequestTally>>
   loopDelayP99Ms: number
   rowBytes: number
@@ -89,7 +90,7 @@ export function measureNode(
     const { nodeId, storage, shards } = engine.status()
     const tallies = Object.entries(requests)
     const { ioThreads, blockCacheBytesMax } = engine.options
-    const figures: NodeFigures = {
+    const figures: NodeUse['figures'] = {
       nodeId,
       ...busyShares(threadsBefore, busyTimes(engine.threads), 1000 * seconds),
       callersBusy: areAttached ? Math.max(...loads.map(({ busy }) => busy)) : 0,
@@ -106,11 +107,7 @@ export function measureNode(
       blockMissesPerSecond: (storage.blockMisses - before.blockMisses) / seconds,
       isBlockCacheFull: storage.blockMisses * BLOCK_BYTES_DEFAULT > blockCacheBytesMax,
       confirmations: confirmationsSince(loads, seconds),
-      shards: led.map(shard => ({
-        shard,
-        worker: shards[shard].worker,
-        callsPerSecond: sum(loads.map(({ perSecondByShard }) => perSecondByShard[shard])),
-      })),
+      shards: led.map(shard => ({ shard, worker: shards[shard].worker })),
     }
     return {
       figures,

@@ -13,13 +13,15 @@ export interface Seat {
   readonly nodes: number
   readonly thread: number
   readonly threads: number
+  /** Each node calls for partitions of all shards, and not only of those that it leads. */
+  readonly leaderless?: boolean
 }
 
 function nodeIdsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, i) => i + 1)
 }
 
-/** The node that leads a shard during a trial. Like a broker, it makes the shard's calls. */
+/** The node that leads a shard during a trial. By default it makes the shard's calls. */
 export function leaderInTrial(shard: number, nodes: number): number {
   const nodeIds = nodeIdsOf(nodes)
   return preferredLeader(shard, nodeIds, nodeIds) as number
@@ -30,6 +32,14 @@ export function leaderInTrial(shard: number, nodes: number): number {
  * @returns the numbers of the seat's partitions, by shard
  */
 export function partitionsOf(seat: Seat, partitions: number, shards: number): number[][] {
+  if (seat.leaderless) {
+    // The threads of all nodes share the partitions as the threads of a single node would.
+    const [thread, threads] = [
+      seat.thread * seat.nodes + seat.nodeId - 1,
+      seat.threads * seat.nodes,
+    ]
+    return partitionsOf({ nodeId: 1, nodes: 1, thread, threads }, partitions, shards)
+  }
   let dealt = 0
   return byShard(partitions, shards).map((all, shard) => {
     if (leaderInTrial(shard, seat.nodes) !== seat.nodeId) return []
@@ -42,10 +52,14 @@ export function partitionsOf(seat: Seat, partitions: number, shards: number): nu
 
 /** @throws INVALID_REQUEST if a node has partitions for only some of its threads */
 export function expectPartitionsForAll(
-  { nodes, threads }: Pick<Seat, 'nodes' | 'threads'>,
+  { nodes, threads, leaderless }: Omit<Seat, 'nodeId' | 'thread'>,
   partitions: number,
   shards: number,
 ): void {
+  if (leaderless) {
+    expectPartitionsForAll({ nodes: 1, threads: nodes * Math.max(1, threads) }, partitions, shards)
+    return
+  }
   if (threads <= 1) return
   const tens = new Array(nodes).fill(0)
   for (const [shard, all] of byShard(partitions, shards).entries()) {

@@ -150,13 +150,14 @@ export class TrialNode {
   }
 
   /**
-   * A leader that has run for a while has its tables on the local disk, as far as they fit. They
-   * are copied and not linked, because eviction truncates a file.
+   * A node that has run for a while has the tables that it reads on the local disk, as far as they
+   * fit. They are copied and not linked, because eviction truncates a file.
    */
   async #copyLocalCache(): Promise<void> {
     const { shards, threads, world, options } = engineOf(this.#store)
     const { cache } = threads.tables
-    const tables = this.#led.flatMap(shard => shards[shard].manifest?.tables ?? [])
+    const read = this.#trial.workload.leaderless ? shards : this.#led.map(shard => shards[shard])
+    const tables = read.flatMap(({ manifest }) => manifest?.tables ?? [])
     for (const table of tables.sort((a, b) => a.level - b.level)) {
       if (cache.sizeBytes + table.sizeBytes > options.cacheBytesMax) continue
       const name = tableKey(table)
@@ -207,9 +208,8 @@ async function loadOf(
   { workload: options, nodeId, nodes, threads, rate }: NodeTrial,
   thread: number,
 ): Promise<Load> {
-  const { partitions, skew, consistency } = options
-  const seat = { skew, consistency, nodeId, nodes }
-  const workload = new Workload(store, partitions, thread, threads || 1, seat)
+  const seat = { ...options, nodeId, nodes }
+  const workload = new Workload(store, options.partitions, thread, threads || 1, seat)
   await workload.resume()
   return new Load(workload, { ...options, rate })
 }

@@ -83,8 +83,14 @@ export function resultOf(
   const roomBytes = (2 * Math.ceil(held * settings.shards) + 3) * settings.memtableBytesMax
   const unfilledBytes = rowBytes > 0 ? Math.max(0, Math.round(roomBytes - held * rowBytes)) : 0
   const rtt = network ? roundTripOf(network) : null
-  const figuresOf = (node: NodeResult): NodeFigures =>
-    rtt && replicas > 1 ? { ...node.figures, network: networkWaitOf(node, rtt) } : node.figures
+  const figuresOf = (node: NodeResult): NodeFigures => ({
+    ...node.figures,
+    shards: node.figures.shards.map(led => ({
+      ...led,
+      callsPerSecond: sum(loads.map(load => load.perSecondByShard[led.shard])),
+    })),
+    ...(rtt && replicas > 1 && { network: networkWaitOf(node, rtt) }),
+  })
   const figures = { nodes: nodes.map(figuresOf), coresBusy: cpu.coresBusy }
   return {
     // A worker without a shard is not started.

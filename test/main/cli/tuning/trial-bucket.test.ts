@@ -47,6 +47,8 @@ function setUpOf(directory: string, bucket: BucketOptions): SetUp {
     callers: 1,
     skew: 0,
     consistency: 'linearizable' as const,
+    producers: 0,
+    leaderless: false,
   }
   return { workload, durationMs: 600_000, nodes: 1, replication: {}, directory, bucket }
 }

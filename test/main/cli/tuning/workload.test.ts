@@ -1,10 +1,15 @@
 /** Goal: the calls of a trial are what its flags say, and --mix-from finds them in metrics again. */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
-import { after, test } from 'node:test'
-import { ExtentColumns, Metastore } from '../../../../src/index.ts'
+import { after, type TestContext, test } from 'node:test'
+import { ExtentColumns, type FetchPlan, Metastore, MetastoreError } from '../../../../src/index.ts'
 import { CALL_KINDS, type CallKind, mixOfMetrics } from '../../../../src/main/cli/tuning/mix.ts'
-import { partitionsOf, TOPIC_ID } from '../../../../src/main/cli/tuning/partitions.ts'
+import {
+  expectPartitionsForAll,
+  partitionsOf,
+  TOPIC_ID,
+} from '../../../../src/main/cli/tuning/partitions.ts'
 import { Workload } from '../../../../src/main/cli/tuning/workload.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
@@ -29,7 +34,17 @@ test('the mix of metrics counts rows, and names the calls that it leaves out', a
   await store.listPartitions(TOPIC_ID)
   const metrics = await store.metrics()
   assert.deepEqual(mixOfMetrics(metrics), {
-    mix: { commit: 1, lookup: 32, put: 1, get: 3, scan: 1, retention: 1, walk: 1 },
+    mix: {
+      commit: 1,
+      lookup: 32,
+      put: 1,
+      get: 3,
+      scan: 1,
+      retention: 1,
+      walk: 1,
+      append: 1,
+      fetch: 1,
+    },
     leftOut: { listPartitions: 1 },
     withoutRows: [],
   })
@@ -68,7 +83,7 @@ test("skew gives the partitions their shares by Zipf's law", async t => {
 })
 
 test('retention drops extents beside all other calls, and leaves the last one', async () => {
-  const kinds = ['lookup', 'retention', 'commit', 'walk', 'retention'] as const
+  const kinds = ['lookup', 'retention', 'commit', 'fetch', 'walk', 'append', 'retention'] as const
   await Promise.all(Array.from({ length: 500 }, (_, i) => workload[kinds[i % kinds.length]]()))
   await Promise.all(Array.from({ length: 100 * PARTITIONS }, () => workload.retention()))
   await workload.lookup()
@@ -88,6 +103,81 @@ test('each partition has one thread, on the node that leads its shard', () => {
     dealt.sort((a, b) => a - b),
     [...Array(300).keys()],
   )
+})
+
+test('without leaders, each node has partitions of every shard, and none shares one', () => {
+  const cluster = { nodes: 3, threads: 2, leaderless: true }
+  const dealt = [1, 2, 3].flatMap(nodeId =>
+    [0, 1].flatMap(thread => partitionsOf({ ...cluster, nodeId, thread }, 400, 4)),
+  )
+  assert.ok(dealt.every(ofShard => ofShard.length > 0))
+  assert.deepEqual(
+    dealt.flat().sort((a, b) => a - b),
+    [...Array(400).keys()],
+  )
+  expectPartitionsForAll({ ...cluster, threads: 0 }, 30, 1)
+  assert.throws(() => expectPartitionsForAll({ ...cluster, threads: 0 }, 20, 1), /--partitions/)
+})
+
+/** A workload on a new store, whose only partition has ten extents. */
+async function ofOnePartition(t: TestContext, producers = 0) {
+  const name = randomUUID()
+  const own = { dataDir: `${dataDir}/${name}`, objectStore: `memory:${name}`, shards: 1 }
+  const single = await Metastore.open({ ...options, ...own })
+  t.after(() => single.close())
+  const calls = new Workload(single, 1, 0, 1, { producers })
+  await calls.fill(10)
+  return { single, calls }
+}
+
+test("a partition's producers take turns, and a later workload has new ones", async t => {
+  const { single, calls } = await ofOnePartition(t, 3)
+  const { mock } = t.mock.method(single, 'append')
+  await Promise.all(Array.from({ length: 7 }, () => calls.append()))
+  const producers = mock.calls.map(call => call.arguments[0].batches[0].producer ?? assert.fail())
+  assert.equal(
+    producers.map(({ id, sequence }) => `${id - producers[0].id}:${sequence}`).join(' '),
+    '0:0 1:0 2:0 0:100 1:100 2:100 0:200',
+  )
+  for (const count of [3, 0]) {
+    const later = new Workload(single, 1, 0, 1, { producers: count })
+    await later.resume()
+    await later.append()
+    assert.equal(mock.calls.at(-1)?.arguments[0].batches[0].producer === undefined, count === 0)
+  }
+  assert.equal((await single.getOffsets(FIRST)).nextOffset, 1900)
+})
+
+test('an append fails the trial with a wrong offset, or with a dropped batch', async t => {
+  const { single, calls } = await ofOnePartition(t)
+  const { mock } = t.mock.method(single, 'append')
+  mock.mockImplementation(async () => [{ status: 'appended', baseOffset: 900 }])
+  await assert.rejects(calls.append(), /append returned 900, not 1000/)
+  mock.mockImplementation(async () => [{ status: 'duplicate', baseOffset: 1100 }])
+  await assert.rejects(calls.append(), /append returned duplicate, not appended/)
+})
+
+test('a fetch fails the trial with a wrong end, wrong extents or an error', async t => {
+  const { single, calls } = await ofOnePartition(t)
+  const planFetch = single.planFetch.bind(single)
+  const { mock } = t.mock.method(single, 'planFetch')
+  // Each request is for the oldest extent.
+  t.mock.method(Math, 'random', () => 0.99)
+  await calls.fetch()
+  const faults: [(plan: FetchPlan) => FetchPlan | MetastoreError, RegExp][] = [
+    [plan => ({ ...plan, nextOffset: 900 }), /fetch returned 900, not 1000/],
+    [plan => ({ ...plan, nextOffset: 1100 }), /fetch returned 1100, not 1000/],
+    [plan => ({ ...plan, extents: plan.extents.slice(0, 3) }), /fetch returned 3, not 4/],
+    [plan => ({ ...plan, extents: plan.extents.with(3, plan.extents[2]) }), /200, not 300/],
+    [() => new MetastoreError('OUT_OF_RANGE', 'not dropped'), /not dropped/],
+  ]
+  for (const [fault, message] of faults) {
+    mock.mockImplementation(async requests => {
+      const plans = await planFetch(requests)
+      return plans.with(9, fault(plans[9] as FetchPlan))
+    })
+    await assert.rejects(calls.fetch(), message)
+  }
 })
 
 test('each commit takes its id from a reserve that covers the commits in flight', async t => {
