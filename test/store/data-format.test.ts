@@ -88,6 +88,29 @@ test('one member holds the format, also while it is down', async () => {
   for (const node of cluster.nodes.values()) await rises(node)
 })
 
+test('a new cluster logs advice only about members that have started', async () => {
+  const advised: string[] = []
+  const info = ({ waitsFor }: { waitsFor?: string[] }): void => {
+    if (waitsFor !== undefined) advised.push(waitsFor.join())
+  }
+  const options = { shards: 1, durability: 'os', logger: { ...SILENT, info } } as const
+  for (const [third, expected] of [
+    [{}, []],
+    [HOLD, ['node 3']],
+  ] as const) {
+    await using cluster = await TestCluster.prepare(3, options)
+    await Promise.all([1, 2].map(nodeId => cluster.open(nodeId)))
+    await until('node 3 is known to be missing', async () => {
+      const { dataFormatHolders = [] } = await cluster.node(1).status()
+      return dataFormatHolders.map(({ name }) => name).join() === 'node 3'
+    })
+    await cluster.open(3, third)
+    if (third === HOLD) await expectHeldBy(cluster.node(1), /^node 3$/)
+    else for (const node of cluster.nodes.values()) await rises(node)
+    assert.deepEqual([...new Set(advised)], expected)
+  }
+})
+
 test('a read replica holds the format until it is closed', async () => {
   const options = { ...placeIn(), shards: 2 }
   await using held = await Metastore.open({ ...options, ...HOLD })

@@ -50,10 +50,15 @@ function holderOf(name: string, writer: Writer | null): DataFormatHolder | undef
   return { name, version: writer && (writer.waymarkVersion ?? UNNAMED.version), dataFormatMax }
 }
 
-/** The notes of `waymark status`. A member that has never started is among its problems already. */
+/** False for a member that has never started: it needs no upgrade, and the status reports it. */
+export function needsAdvice({ version, clusterId }: DataFormatHolder): boolean {
+  return version !== null || clusterId !== undefined
+}
+
+/** The notes of `waymark status`. */
 export function holderNotes({ dataFormat, dataFormatHolders = [] }: MetastoreStatus): string[] {
   const names = dataFormatHolders
-    .filter(({ version, clusterId }) => version !== null || clusterId !== undefined)
+    .filter(needsAdvice)
     .map(holder => `${holder.name} (${reasonOf(holder)})`)
   if (names.length === 0) return []
   return [

@@ -47,7 +47,14 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /** Starts nodes 1 to `size`. */
-  static async start(
+  static async start(...given: Parameters<typeof TestCluster.prepare>): Promise<TestCluster> {
+    const cluster = await TestCluster.prepare(...given)
+    await Promise.all(cluster.ports.map((_, i) => cluster.open(i + 1)))
+    return cluster
+  }
+
+  /** A cluster of `size` members, of which none has started. */
+  static async prepare(
     size: number,
     options: Partial<MetastoreOptions> = {},
     settings: ClusterSettings = {},
@@ -55,7 +62,6 @@ export class TestCluster implements AsyncDisposable {
     const ports = await freePorts(size)
     const cluster = new TestCluster(await temporaryDirectory(), ports, options, settings)
     if (settings.hasWires === true) cluster.#network = await TestNetwork.between(ports)
-    await Promise.all(cluster.ports.map((_, i) => cluster.open(i + 1)))
     return cluster
   }
 
