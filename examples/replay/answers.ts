@@ -1,24 +1,27 @@
 /** Compares a metastore with the right answers at the end of a trace. */
 import { type Metastore, MetastoreError } from '../../src/index.ts'
 import { forEachInFlight } from './in-flight.ts'
-import type { Mismatches } from './mismatches.ts'
 import type { ObjectIds } from './object-ids.ts'
 import { type Outcome, outcomeOf } from './outcome.ts'
-import type { TraceAnswers, TraceQuery } from './trace.ts'
+import type { RunContext } from './run-context.ts'
+import { count } from './text.ts'
+import type { TraceQuery } from './trace.ts'
 
 const READS_IN_FLIGHT = 64
 
 /**
- * Checks every partition's state and every query.
+ * Checks every partition's state and every query, and prints the outcome. Only a whole trace has
+ * known answers.
  * @param part of the run, for mismatches
  */
 export async function checkAnswers(
+  { isWhole, answers: { partitions, queries }, mismatches, say }: RunContext,
   metastore: Metastore,
   ids: ObjectIds,
-  { partitions, queries }: TraceAnswers,
-  mismatches: Mismatches,
   part: string,
 ): Promise<void> {
+  if (!isWhole) return
+  const before = mismatches.count
   await forEachInFlight(partitions.length, READS_IN_FLIGHT, async index => {
     const { topicPartition: tp, ...state } = partitions[index]
     const reads = Promise.all([metastore.getOffsets(tp), metastore.getSize(tp)])
@@ -31,6 +34,9 @@ export async function checkAnswers(
     const where = `${part}: query ${index + 1} ${JSON.stringify(query)}`
     mismatches.expect(where, withName(got, ids), answer)
   })
+  const [wrong, all] = [mismatches.count - before, count(partitions.length + queries.length)]
+  if (wrong === 0) say(`${part}, all ${all} lookups match the model`)
+  else say(`${part}, ${count(wrong)} of ${all} lookups DIFFER from the model`)
 }
 
 async function ask(metastore: Metastore, query: Omit<TraceQuery, 'answer'>): Promise<unknown> {

@@ -17,8 +17,14 @@ import { metastoreOptions } from './workspace.ts'
 const KILL_FRACTION_MIN = 0.3
 const KILL_FRACTION_MAX = 0.7
 
-/** Resolves with the milliseconds that opening the crashed metastore took. */
-export async function runCrash(context: RunContext): Promise<number> {
+export interface CrashFigures {
+  /** Says whether the acknowledged operations have survived. */
+  survival: string
+  /** The time that opening the crashed metastore took. */
+  recoveryMs: number
+}
+
+export async function runCrash(context: RunContext): Promise<CrashFigures> {
   const { options, trace, workspace, mismatches, say } = context
   const { operations } = trace
   const { inFlight } = options
@@ -34,9 +40,9 @@ export async function runCrash(context: RunContext): Promise<number> {
   const { result: metastore, elapsedMs } = recovery
   say(`recovered in ${milliseconds(elapsedMs)}`)
   const crashed = { metastore, ids, operations, acknowledged, calledEnd, inFlight, mismatches }
-  await proveSurvival(context, crashed)
+  const survival = await proveSurvival(context, crashed)
   await metastore.close()
-  return elapsedMs
+  return { survival, recoveryMs: elapsedMs }
 }
 
 async function crash(
@@ -64,22 +70,22 @@ async function crash(
 }
 
 /** Checks before it repeats adds, because a repeated add could bring back a lost one. */
-async function proveSurvival(context: RunContext, survival: Survival): Promise<void> {
-  const { isWhole, answers, options, say } = context
-  const { metastore, ids, operations, calledEnd, mismatches } = survival
+async function proveSurvival(context: RunContext, survival: Survival): Promise<string> {
+  const { options, say } = context
+  const { metastore, ids, operations, acknowledged, calledEnd, mismatches } = survival
   const before = mismatches.count
   await checkEffects(survival)
   await repeatAdds(survival)
-  say(`what was acknowledged: ${mismatches.count === before ? 'all there' : 'NOT all there'}`)
+  const all = mismatches.count === before ? 'all' : 'NOT all'
+  const verdict = `${all} ${count(acknowledged.length)} acknowledged operations survived`
+  say(verdict)
   await repeatUnknown(survival)
   const progress = new Progress('rest', operations.length - calledEnd, options.isQuiet)
   await replay({ ...survival, part: 'after the crash' }, calledEnd, () => progress.advance())
   progress.end()
   say(`the other ${count(operations.length - calledEnd)} operations replayed`)
-  if (!isWhole) return
-  const beforeAnswers = mismatches.count
-  await checkAnswers(metastore, ids, answers, mismatches, 'after the crash')
-  say(`answers after the crash: ${mismatches.count === beforeAnswers ? 'right' : 'WRONG'}`)
+  await checkAnswers(context, metastore, ids, 'after the crash')
+  return verdict
 }
 
 /** From 0 to 1, the same for the same seed. */

@@ -29,15 +29,15 @@ export async function runMain(context: RunContext): Promise<MainFigures> {
   const ids = await ObjectIds.preregister(first, trace.operations)
   say(`${count(ids.size)} object ids preregistered`)
   const { usage, commits } = await replayAll(context, first, ids)
-  await check(context, first, ids, 'before the flush')
+  await checkAnswers(context, first, ids, 'before the flush')
   await first.flush()
   const flushedBytes = await tableBytes(first)
-  await check(context, first, ids, 'after the flush')
+  await checkAnswers(context, first, ids, 'after the flush')
   await first.close()
 
   const reopened = await timed(() => Metastore.open(opening))
   say(`reopened in ${milliseconds(reopened.elapsedMs)}`)
-  await check(context, reopened.result, ids, 'after the reopening')
+  await checkAnswers(context, reopened.result, ids, 'after the reopening')
   await reopened.result.flush()
   await reopened.result.close()
 
@@ -45,7 +45,7 @@ export async function runMain(context: RunContext): Promise<MainFigures> {
   const { clusterId } = first
   const restored = await timed(() => Metastore.restore({ ...opening, from: { clusterId } }))
   say(`restored from the bucket in ${milliseconds(restored.elapsedMs)}`)
-  await check(context, restored.result, ids, 'after the restore')
+  await checkAnswers(context, restored.result, ids, 'after the restore')
   // A lookup in a merged extent is many times slower while the tables still have the deletes of
   // the extents that it replaced. A long-running store compacts them away, and the replay is short.
   await restored.result.compact()
@@ -72,18 +72,6 @@ async function replayAll(
   progress.end()
   say(`${count(operations.length)} operations replayed in ${milliseconds(usage.elapsedMs)}`)
   return { usage, commits }
-}
-
-async function check(
-  { isWhole, answers, mismatches, say }: RunContext,
-  metastore: Metastore,
-  ids: ObjectIds,
-  when: string,
-): Promise<void> {
-  if (!isWhole) return
-  const before = mismatches.count
-  await checkAnswers(metastore, ids, answers, mismatches, when)
-  say(`answers ${when}: ${mismatches.count === before ? 'right' : 'WRONG'}`)
 }
 
 async function tableBytes(metastore: Metastore): Promise<number> {

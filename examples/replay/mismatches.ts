@@ -13,6 +13,8 @@ const SHOWN_MAX = 10
 const TEXT_CHARS_MAX = 300
 
 export class Mismatches {
+  /** How many results expect() has compared. */
+  compared = 0
   readonly #list: Mismatch[] = []
 
   get list(): readonly Mismatch[] {
@@ -29,6 +31,7 @@ export class Mismatches {
 
   /** @param allowed the right answers; most calls have one */
   expect(where: string, got: Outcome, ...allowed: readonly unknown[]): void {
+    this.compared++
     if (allowed.some(answer => isDeepStrictEqual(got.answer, answer))) return
     this.add({ where, expected: allowed.length === 1 ? allowed[0] : { anyOf: allowed }, got })
   }

@@ -30,7 +30,7 @@ export interface ReplayStore {
 
 export const USAGE = `replay [options]
   --trace DIR       default: ../shared/data, or else examples/replay/data
-  --in-flight N     operations under way at once, 1 to 1024; default 256
+  --in-flight N     concurrent operations, 1 to 1024; default 256
   --directory DIR   where the run makes its folder; default: the system's temporary directory
   --store URL       s3://bucket/prefix for the objects, which stay there; default: the folder.
                     Credentials and region come from the environment

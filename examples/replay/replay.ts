@@ -6,7 +6,7 @@ import { runCrash } from './crash-run.ts'
 import { runMain } from './main-run.ts'
 import { Mismatches } from './mismatches.ts'
 import { parseOptions, type ReplayOptions, USAGE } from './options.ts'
-import { resultBlock, setUpBlock } from './report.ts'
+import { PURPOSE, resultBlocks, setUpBlock } from './report.ts'
 import type { RunContext } from './run-context.ts'
 import { readAnswers, readTrace } from './trace.ts'
 import { Workspace } from './workspace.ts'
@@ -26,18 +26,19 @@ function contextOf(options: ReplayOptions): RunContext {
 
 /** Resolves with the exit code. */
 async function run(options: ReplayOptions): Promise<number> {
+  process.stdout.write(`${PURPOSE}\n`)
   const context = contextOf(options)
   process.stdout.write(`${setUpBlock(context)}\nrun 1: replay, reopen, restore\n`)
   const figures = await runMain(context)
   process.stdout.write('\nrun 2: crash\n')
-  const recoveryMs = await runCrash(context)
-  process.stdout.write(`\n${resultBlock(context, figures, recoveryMs)}\n`)
+  const crash = await runCrash(context)
+  process.stdout.write(`\n${resultBlocks(context, figures, crash)}\n`)
   const { mismatches } = context
   if (mismatches.count === 0) {
-    process.stdout.write('all answers right\n')
+    process.stdout.write('all results match the model\n')
     return 0
   }
-  process.stdout.write(`${mismatches.count} wrong answers\n${mismatches.lines().join('\n')}\n`)
+  process.stdout.write(`${mismatches.count} wrong results\n${mismatches.lines().join('\n')}\n`)
   return 1
 }
 

@@ -8,7 +8,11 @@ export function count(value: number): string {
 }
 
 export function milliseconds(elapsedMs: number): string {
-  return `${elapsedMs < 10 ? elapsedMs.toFixed(3) : count(elapsedMs)} ms`
+  return `${elapsedMs < 10 ? elapsedMs.toFixed(1) : count(elapsedMs)} ms`
+}
+
+export function microseconds(elapsedMs: number): string {
+  return `${(1000 * elapsedMs).toFixed(1)} µs`
 }
 
 export function mebibytes(sizeBytes: number): string {

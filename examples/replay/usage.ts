@@ -28,7 +28,7 @@ export async function usageOf(run: () => Promise<void>): Promise<Usage> {
 export function limitOf(usage: Usage, cores: number): string {
   const resource = busiestResource(usage, cores)
   if (usage.elapsedMs >= WARM_UP_MS) return resource
-  return `V8's warm-up ("npm run bench" measures a warm store), and ${resource}`
+  return `V8's warm-up, and ${resource}`
 }
 
 function busiestResource({ elapsedMs, cpuMs, mainThreadShare }: Usage, cores: number): string {

@@ -42,7 +42,7 @@ const replay = [program, '--trace', trace, '--directory', '.', '--quiet', '--loo
 async function testVersion(version: string): Promise<void> {
   await mkdir(join(folderOf(version), 'own'), { recursive: true })
   await run(version, 'the store of the README', quickStart, printed)
-  await run(version, 'the replay example', replay, 'all answers right\n')
+  await run(version, 'the replay example', replay, 'all results match the model\n')
   const restricted = underPermissionModel(version, folderOf(version))
   await run(version, 'a store under the permission model', ...restricted)
   console.log(`Node ${version}: the README, the replay example and the permission model are right`)

@@ -32,9 +32,9 @@ test('a whole trace is answered right on S3', { skip: withoutServer }, async () 
     AWS_SECRET_ACCESS_KEY: options.credentials?.secretAccessKey,
   }
   const { stdout } = await promisify(execFile)(process.execPath, [...args, ...store], { env })
-  assert.equal(stdout.trimEnd().split('\n').at(-1), 'all answers right')
+  assert.equal(stdout.trimEnd().split('\n').at(-1), 'all results match the model')
   for (const when of ['after the reopening', 'after the restore', 'after the crash']) {
-    assert.ok(stdout.includes(`answers ${when}: right`), when)
+    assert.match(stdout, new RegExp(`${when}, all [\\d ]+ lookups match the model`))
   }
   const objects = new S3ObjectStore(location)
   assert.ok((await keysOf(objects, '')).some(key => key.endsWith('.sst')))
