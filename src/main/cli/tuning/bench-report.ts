@@ -3,6 +3,7 @@ import * as page from '../../admin/pages.ts'
 import { bytesText, countText } from '../../base/units.ts'
 import { table } from '../output.ts'
 import {
+  allSettingsText,
   callsTable,
   requestsTable,
   SUMMARY_HEADINGS,
@@ -45,7 +46,7 @@ export function benchPage(trials: readonly TrialResult[], setUp: string): string
   const body = `<p><strong>${page.escaped(allWarnings(trials))}</strong></p>
 ${latencyCharts(trials, varied)}<h2>Trials</h2>${page.table([...varied, ...SUMMARY_HEADINGS], rows)}
 <h2>Bottlenecks</h2><div class="stack">${page.table(['Trial', 'What limits it'], verdicts)}
-<p>${page.escaped(settingsText(trials[0], varied))}</p></div>`
+<p>${page.escaped(allSettingsText(trials[0], varied))}</p></div>`
   return page.reportPage('Waymark bench', setUp, body)
 }
 

@@ -3,7 +3,13 @@ import { type Chart, chart, escaped, reportPage, table, tiles } from '../../admi
 import { bytesText, countText, durationText, plural } from '../../base/units.ts'
 import type { Settings } from '../../config/settings.ts'
 import { isClearlyFaster, type Point, rateLimit, type Sweep, speedUp } from './sweep.ts'
-import { SUMMARY_HEADINGS, settingsText, summaryOf, verdictText, warnings } from './trial-report.ts'
+import {
+  allSettingsText,
+  SUMMARY_HEADINGS,
+  summaryOf,
+  verdictText,
+  warnings,
+} from './trial-report.ts'
 import { exactText, valueText } from './tuned.ts'
 
 const RATES = { median: 'callsPerSecond', slowest: 'slowest', 'fastest round': 'fastest' } as const
@@ -121,7 +127,7 @@ export function sweepPage(result: Sweep, setUp: string, config: Advised): string
 <h2>Settings to use</h2><div class="stack">
 ${table(['Setting', 'Use', 'Why'], choices(result).map(Object.values))}
 <pre class="card">${escaped(adviceText(result, config))}</pre>
-<p>${escaped(verdictText(after))}</p><p>${escaped(settingsText(after))}</p></div>
+<p>${escaped(verdictText(after))}</p><p>${escaped(allSettingsText(after))}</p></div>
 <h2>${heading}</h2><p>${escaped(scalingText(result))}</p>
 <div class="charts">${rateCharts.join('')}</div>
 <h2>Memory of the process</h2><div class="charts">${memoryCharts.join('')}</div>

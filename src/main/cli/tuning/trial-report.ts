@@ -1,5 +1,7 @@
 /** The result of a trial in words and tables, for `waymark bench` and `waymark tune`. */
+import { isDeepStrictEqual } from 'node:util'
 import { countText, durationText } from '../../base/units.ts'
+import { allSettings } from '../../config/settings.ts'
 import { properties, table } from '../output.ts'
 import type { Finding } from './bottleneck.ts'
 import type { Percentiles } from './latencies.ts'
@@ -13,19 +15,40 @@ const SHORT =
   'of flushes but not of all compactions: raise --time.'
 const LATE_FACTOR = 2
 const LINE_COLUMNS = 100
+const ALWAYS_SHOWN: readonly string[] = ['threads', 'workers', 'shards']
 
-/** @param skipped the names of settings that are told elsewhere */
-export function settingsText(
-  { threads, settings }: TrialResult,
-  skipped: readonly string[] = [],
-): string {
-  const fields = Object.entries({ threads, ...settings }).filter(
-    ([name]) => !skipped.includes(name),
+/**
+ * For a terminal: threads, workers, shards, and the settings that differ from the defaults.
+ * @param skipped the names of settings that are told elsewhere
+ */
+export function settingsText(result: TrialResult, skipped: readonly string[] = []): string {
+  // Every trial waits at an overload, so that is no choice of the user.
+  const defaults: Record<string, unknown> = { ...allSettings({ overload: 'wait' }) }
+  const fields = fieldsOf(result, skipped).filter(
+    ([name, value]) => ALWAYS_SHOWN.includes(name) || !isDeepStrictEqual(value, defaults[name]),
   )
-  const texts = fields.map(([name, value], i) => {
-    return `${name} ${valueText(name, value)}${i < fields.length - 1 ? ',' : '.'}`
-  })
-  return wrapped(['Settings:', ...texts])
+  const texts = fields.map(([name, value]) => `${name} ${valueText(name, value)},`)
+  return wrapped([
+    'Settings:',
+    ...texts,
+    `${texts.length > 0 ? 'and otherwise ' : ''}the defaults.`,
+  ])
+}
+
+/** For a page, which may be read when the defaults are different. */
+export function allSettingsText(result: TrialResult, skipped: readonly string[] = []): string {
+  const texts = fieldsOf(result, skipped).map(
+    ([name, value]) => `${name} ${valueText(name, value)}`,
+  )
+  return `Settings: ${texts.join(', ')}.`
+}
+
+function fieldsOf(
+  { threads, settings: { workers, shards, ...others } }: TrialResult,
+  skipped: readonly string[],
+): [string, unknown][] {
+  const fields = Object.entries({ threads, workers, shards, ...others })
+  return fields.filter(([name]) => !skipped.includes(name))
 }
 
 export function warnings(result: TrialResult, others: readonly TrialResult[] = []): string {
