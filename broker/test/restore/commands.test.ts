@@ -70,7 +70,7 @@ test('restore, start, and retire the old cluster', { timeout: 180_000 }, async t
   assert.equal(await collect(), 0)
 
   await refused(/is the cluster of dataDir/, 'retire', broker.store.clusterId)
-  await refused(new RegExp(`is no relative .* has ${oldId}`), 'retire', randomUUID())
+  await refused(new RegExp(`is not related .* clusters: ${oldId}`), 'retire', randomUUID())
   await command('retire', oldId, '-c', config)
   const cancelled = await command('retire', oldId, '--cancel', '-c', config)
   assert.equal(cancelled.stdout, `Cancelled the retirement of cluster ${oldId}.\n`)

@@ -81,7 +81,9 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
     const relatives = await relativesIn(io, own)
     if (!relatives.includes(id)) {
       const known = relatives.join(', ') || 'none'
-      throw invalidRequest(`${id} is no relative of ${own.clusterId}; the bucket has ${known}`)
+      throw invalidRequest(
+        `${id} is not related to ${own.clusterId} by a restore; related clusters: ${known}`,
+      )
     }
     const cluster = await readCluster(io, id, 'cluster').catch((error: unknown) => {
       if (!isFormat1Error(error)) throw error

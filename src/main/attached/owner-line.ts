@@ -96,7 +96,7 @@ export class OwnerLine {
 
   /** As call(), but blocks the thread. @throws UNAVAILABLE when the owner takes too long */
   callSync<N extends Name>(name: N, ...args: Parameters<OwnerCalls[N]>): void {
-    expectPolling('INVALID_REQUEST', `call ${name}() on the owner's thread`)
+    expectPolling('INVALID_REQUEST', `call ${name}() on the thread that opened the store`)
     let outcome: { error?: MetastoreError } | undefined
     const settle = (error?: MetastoreError): void => {
       outcome = error === undefined ? {} : { error }

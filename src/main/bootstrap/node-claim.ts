@@ -211,7 +211,7 @@ export class NodeClaim {
       await this.#write(this.#options.dataDir.lockName)
     } catch (err) {
       if (!lacksRoom(err)) throw err
-      this.#options.options.logger.warn({ err }, 'the disk has no room to update node.json')
+      this.#options.options.logger.warn({ err }, 'the disk is too full to update node.json')
     }
   }
 

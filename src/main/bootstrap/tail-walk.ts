@@ -50,7 +50,7 @@ export async function findCheckedState(
     if (gap.first === previous?.first && gap.last === previous.last) return { ...state, lost: gap }
     previous = gap
   }
-  const text = `the source deletes the tail of shard ${shard} faster than it is read`
+  const text = `the source deletes the unflushed writes of shard ${shard} faster than they are read`
   throw new MetastoreError('UNAVAILABLE', `${text}; raise its garbageDelayMs`)
 }
 

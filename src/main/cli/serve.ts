@@ -25,7 +25,7 @@ export function addServeCommand(program: Command): void {
     'waymark serve -c /etc/waymark/waymark.yaml --check',
   ])
     .option('--check', 'only check the config')
-    .option('--data-format-max <n>', 'hold this data format, to allow a downgrade', wholeNumber(2))
+    .option('--data-format-max <n>', 'stay on this data format, for a downgrade', wholeNumber(2))
     .addOption(level.choices(Object.keys(LOG_LEVELS)).default('info'))
     .action(serve)
 }

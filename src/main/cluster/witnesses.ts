@@ -103,7 +103,7 @@ export class Witnesses implements Others {
     const { trial } = MEMBER_REQUEST
     try {
       const answer = await this.#transport.request(member, trial, payload, this.#timeoutMs)
-      const reader = new ByteReader(answer, `trial of node ${member}`)
+      const reader = new ByteReader(answer, `health probe of node ${member}`)
       const outcome = reader.u8()
       if (outcome === ABSTAINS) return 'abstains'
       return outcome === PASSED ? reader.varint() / 1000 : undefined

@@ -326,7 +326,7 @@ export class DiskLog {
     const index = this.#groups.get(group)
     if (index === undefined) return []
     if (from <= index.cutIndex) {
-      throw new RangeError(`entry ${from} of group ${group} was cut: cut up to ${index.cutIndex}`)
+      throw new RangeError(`entry ${from} of group ${group} is truncated, up to ${index.cutIndex}`)
     }
     return readEntries(this.#segments, this.#writer, index, { from, to, bytesMax })
   }

@@ -107,7 +107,7 @@ export class GroupTable {
     for (const index of this.#groups.values()) {
       if (index.isContiguous) continue
       const file = this.#segments.oldest.name
-      const message = `${file}: the log lacks entries of group ${index.group} after its cut`
+      const message = `${file}: the log has a gap in the entries of group ${index.group}`
       throw corruption(message, { file, offset: 0 })
     }
   }

@@ -95,9 +95,11 @@ export class ShardFollower {
       const obstacle = await this.#pass()
       const isGap = typeof obstacle === 'object'
       if (obstacle === undefined) return this.#conclude(undefined)
-      if (obstacle === 'no room') return this.#conclude('the tail does not fit into memory')
+      if (obstacle === 'no room')
+        return this.#conclude('the unflushed data does not fit into memory')
       if (isGap && obstacle.first === gapAt) return this.#concludeAtGap(obstacle)
-      if (passes === PASSES_MAX) return this.#conclude('the tail is deleted faster than it is read')
+      if (passes === PASSES_MAX)
+        return this.#conclude('the unflushed writes are deleted faster than they are read')
       if (isGap) gapAt = obstacle.first
     }
   }
@@ -128,7 +130,10 @@ export class ShardFollower {
         : new MetastoreError('UNAVAILABLE', `shard ${shard}: ${reason}, so ${ADVICE}`, { details })
     if (this.#loggedGap === undefined || sequence < this.#loggedGap) return
     this.#loggedGap = undefined
-    this.#options.logger.info({ shard, sequence }, 'the replica has passed the gap in the tail')
+    this.#options.logger.info(
+      { shard, sequence },
+      'the replica has passed the writes that the bucket lacked',
+    )
   }
 
   async #pass(): Promise<Obstacle | undefined> {
@@ -252,7 +257,7 @@ export class ShardFollower {
     if (memtables.frozen.length < FROZEN_MAX) return true
     this.#options.logger.warn(
       { shard: number, sequence: this.#sequence, flushed: manifest?.lastSequence ?? 0 },
-      'the tail does not fit into memory; it waits for the next flush',
+      'the unflushed data does not fit into memory; the replica waits for the next flush',
     )
     return false
   }

@@ -348,7 +348,7 @@ export class Replica implements GroupOwner, ShardOwner {
     if (entries.length > 0) return entries
     const to = waiting.peek()?.index ?? this.#committedIndex + 1
     const read = this.#options.log.entries(from, to, READ_BYTES)
-    if (read === undefined) throw new Error(`entry ${from} was cut off`)
+    if (read === undefined) throw new Error(`entry ${from} was truncated`)
     return read
   }
 

@@ -241,7 +241,7 @@ export class LocalShard implements ShardState, ShardRows {
 
   /** Has the worker begin anew, with nothing. Writes that wait for a commit are INDETERMINATE. */
   rebuild(error: MetastoreError): void {
-    if (this.isLeading) throw new Error(`shard ${this.number} is rebuilt during a tenure`)
+    if (this.isLeading) throw new Error(`shard ${this.number} is rebuilt while it is led`)
     this.acknowledgements.fail(error)
     this.sharing?.endGeneration()
     this.generation++

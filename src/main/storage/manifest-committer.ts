@@ -223,7 +223,7 @@ export class ManifestCommitter {
     const parent = this.#shard.manifest
     // moveCommitted() moves the pointer only from a manifest to its child.
     if (parent !== this.#announced) {
-      throw new MetastoreError('UNAVAILABLE', 'the manifest before is not announced yet')
+      throw new MetastoreError('UNAVAILABLE', 'the bucket does not point to the last manifest yet')
     }
     const tables = edit.tables.map(({ description }) => description)
     return nextManifest(

@@ -92,7 +92,10 @@ export class ShardStorage {
       retryMsMax: Math.max(tailIntervalMs ?? 0, TAIL_RETRY_MS_MAX),
       onFailure: err => {
         context.counts.tails.failures++
-        logger.warn({ shard: number, err }, 'a tail was not shipped, which will be retried')
+        logger.warn(
+          { shard: number, err },
+          'the upload of the newest writes failed, and will be retried',
+        )
       },
     })
   }

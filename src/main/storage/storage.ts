@@ -90,7 +90,8 @@ export class Storage {
     this.#schedule.start()
     const led = this.#shards
     const { tailIntervalMs, garbageIntervalMs } = options
-    const onFailure = (err: unknown): void => logger.warn({ err }, "a shard's turn failed")
+    const onFailure = (err: unknown): void =>
+      logger.warn({ err }, "a shard's periodic upload or garbage collection failed")
     const ship = (shard: number): void => led[shard]?.onTailTurn()
     const written = (): number => shards.reduce((sum, { commit }) => sum + commit.proposedBytes, 0)
     // More shards would wait for each other.

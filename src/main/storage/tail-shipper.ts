@@ -374,7 +374,7 @@ export class TailShipper {
       // Tail objects past this log are ignored: their rows may be another history.
       this.#sequence = Math.max(this.#sequence, Math.min(reach, sequenceBefore))
     } catch (err) {
-      const message = 'tail objects were not listed: this node ships all rows after the manifest'
+      const message = 'the bucket could not be listed, so this node uploads all unflushed rows'
       options.logger.info({ shard: number, err }, message)
     }
   }

@@ -69,7 +69,7 @@ export class Calls {
   /** Takes an answered call out. */
   take(number: number): Call {
     const call = this.#calls[number]
-    if (call === undefined) throw new Error(`call ${number} is not under way`)
+    if (call === undefined) throw new Error(`call ${number} is not in flight`)
     this.#calls[number] = undefined
     call.numberOnLink = 0
     this.#free.push(number)

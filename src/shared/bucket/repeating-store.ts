@@ -39,7 +39,7 @@ const BULK_SILENCE_MS = 4000
 const PUT_BYTES_MAX = 16 * 1024 * 1024
 
 /** The reason with which a loser is aborted. It has not failed. */
-export const OVERTAKEN: Error = new Error('another request has been answered first')
+export const OVERTAKEN: Error = new Error('another copy of the request finished first')
 
 /** The requests of a task that may be repeated. */
 export type Repeatable = 'reads' | 'reads and puts'

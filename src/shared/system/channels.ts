@@ -23,6 +23,6 @@ export function afterDelivery(run: () => void): void {
 /** @throws an error of this code that names the runtime, if pollChannel() never finds a message */
 export function expectPolling(code: 'INVALID_REQUEST' | 'UNAVAILABLE', advice: string): void {
   if (IS_NODE) return
-  const lack = `${hostName()} cannot block an attached thread until the store's owner answers`
+  const lack = `${hostName()} cannot block an attached thread to wait for the store's own thread`
   throw new MetastoreError(code, `${lack}: ${advice}`)
 }

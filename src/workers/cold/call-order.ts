@@ -51,7 +51,7 @@ export class CallOrder<R> {
    * @returns those that may run now
    */
   leave(turn: Turn<R>): R[] {
-    if (turn.blockers !== 0) throw new Error('a call has left before its turn')
+    if (turn.blockers !== 0) throw new Error('a call has ended while earlier calls block it')
     for (const key of turn.footprint.keys) {
       if (this.#newest.get(key) === turn) this.#newest.delete(key)
     }

@@ -220,7 +220,7 @@ export class Fetches<R> {
 
   #take(id: number): Fetch<R> {
     const fetch = this.#sent.get(id)
-    if (fetch === undefined) throw new Error(`fetch ${id} is not under way`)
+    if (fetch === undefined) throw new Error(`fetch ${id} is not in flight`)
     this.#sent.delete(id)
     this.#abandoned.delete(fetch)
     this.#sentCounts[fetch.priority]--

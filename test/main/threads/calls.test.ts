@@ -29,9 +29,9 @@ describe('calls', () => {
     assert.equal(calls.take(numbers[1]), second)
     assert.equal(calls.take(numbers[0]), first)
     assert.equal(calls.count, 0)
-    assert.throws(() => calls.take(numbers[0]), /not under way/)
-    assert.throws(() => calls.take(0), /not under way/)
-    assert.throws(() => calls.take(99), /not under way/)
+    assert.throws(() => calls.take(numbers[0]), /not in flight/)
+    assert.throws(() => calls.take(0), /not in flight/)
+    assert.throws(() => calls.take(99), /not in flight/)
     assert.equal(calls.count, 0)
   })
 
