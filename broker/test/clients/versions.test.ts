@@ -1,4 +1,7 @@
-/** Goal: docs/broker/compatibility.md names every client of the tests, with its pinned version. */
+/**
+ * Goal: docs/broker/compatibility.md names every client of the tests, with its pinned version.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -12,7 +15,7 @@ const PROGRAMS = ['broker/test/programs/pom.xml', '<kafka.version>'] as const
 /** For each row of the table: the file that pins its version, and the text before the version. */
 const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = {
   kafkajs: ['broker/package.json', '"kafkajs": "'],
-  '@platformatic/kafka': ['broker/package.json', '"@platformatic/kafka": "'],
+  '@platformatic/kafka': ['scripts/client/package.json', '"@platformatic/kafka": "'],
   Java: KAFKA,
   "Kafka's console tools": KAFKA,
   'Kafka Streams': PROGRAMS,

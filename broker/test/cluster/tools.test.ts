@@ -127,3 +127,15 @@ test('a cursor beyond the last partition gives its topic without any', TIMEOUT, 
     ['a 0', 'b 3'],
   )
 })
+
+test('the admin of @platformatic/kafka sets and reads a quota', async t => {
+  await using broker = await Broker.start()
+  const admin = new Admin({ clientId: 'tools', bootstrapBrokers: [broker.address] })
+  t.after(() => admin.close())
+  const entities = [{ entityType: 'user', entityName: 'alice' } as const]
+  const ops = [{ key: 'producer_byte_rate', value: 1000, remove: false } as const]
+  await admin.alterClientQuotas({ entries: [{ entities, ops }] })
+  const components = [{ entityType: 'user', matchType: 0, match: 'alice' } as const]
+  const values = [{ key: 'producer_byte_rate', value: 1000 }]
+  assert.deepEqual(await admin.describeClientQuotas({ components }), [{ entity: entities, values }])
+})

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Admin } from '@platformatic/kafka'
 import { Broker } from '../../src/index.ts'
 import { checkOptions } from '../../src/options/broker-options.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -135,18 +134,6 @@ test('a bad quota in the config is refused by its field', () => {
   for (const [quotas, message] of cases) {
     assert.throws(() => checkOptions({ quotas } as never), { code: 'INVALID_REQUEST', message })
   }
-})
-
-test("another client's admin sets and reads a quota", async t => {
-  await using broker = await Broker.start()
-  const admin = new Admin({ clientId: 'tools', bootstrapBrokers: [broker.address] })
-  t.after(() => admin.close())
-  const entities = [{ entityType: 'user', entityName: 'alice' } as const]
-  const ops = [{ key: 'producer_byte_rate', value: 1000, remove: false } as const]
-  await admin.alterClientQuotas({ entries: [{ entities, ops }] })
-  const components = [{ entityType: 'user', matchType: 0, match: 'alice' } as const]
-  const values = [{ key: 'producer_byte_rate', value: 1000 }]
-  assert.deepEqual(await admin.describeClientQuotas({ components }), [{ entity: entities, values }])
 })
 
 test('the row and its key have their golden bytes', () => {
