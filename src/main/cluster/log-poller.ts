@@ -23,14 +23,21 @@ interface PolledLog {
   sequence: number
 }
 
+export interface PolledShard {
+  readAtLeader(queries: FetchQuery[]): Promise<ShardPlans>
+  hasReplica(): boolean
+  /** Takes a watcher over when this node has got a replica. */
+  onGained(watcher: LogWatcher): void
+}
+
 export class LogPoller {
-  readonly #read: (queries: FetchQuery[]) => Promise<ShardPlans>
+  readonly #shard: PolledShard
   /** By topic partition, in hexadecimal. */
   readonly #logs = new Map<string, PolledLog>()
   #isPolling = false
 
-  constructor(read: (queries: FetchQuery[]) => Promise<ShardPlans>) {
-    this.#read = read
+  constructor(shard: PolledShard) {
+    this.#shard = shard
   }
 
   /** @param sequence up to which the watcher has read its logs */
@@ -63,6 +70,7 @@ export class LogPoller {
         // After a failure the next round asks again, and the fetches end at their time.
         await this.#poll(logs.slice(at, at + PAGE_PARTITIONS)).catch(() => {})
       }
+      if (this.#shard.hasReplica()) this.#handOver()
       // Many partitions take at most half of the worker's time.
       const hasPages = logs.length > PAGE_PARTITIONS
       pauseMs = Math.max(PAUSE_MS_MIN, hasPages ? Math.min(1000, clock.monotonicMs() - begunAt) : 0)
@@ -70,8 +78,15 @@ export class LogPoller {
     this.#isPolling = false
   }
 
+  /** The fetches now read the replica, which may get a change only after a poll has seen it. */
+  #handOver(): void {
+    const watchers = new Set([...this.#logs.values()].flatMap(log => [...log.watchers]))
+    this.#logs.clear()
+    for (const watcher of watchers) this.#shard.onGained(watcher)
+  }
+
   async #poll(logs: readonly PolledLog[]): Promise<void> {
-    const { sequence, plans } = await this.#read(logs.map(({ query }) => query))
+    const { sequence, plans } = await this.#shard.readAtLeader(logs.map(({ query }) => query))
     for (const [i, log] of logs.entries()) {
       const offsets = offsetsOf(plans[i])
       if (offsets === log.offsets) continue
