@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
+import { APPEND_MUTANTS } from './rules/appends.ts'
 import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { BUCKET_SAFETY_MUTANTS } from './rules/bucket-safety.ts'
 import { BULK_ROW_MUTANTS } from './rules/bulk-rows.ts'
@@ -55,4 +56,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...BULK_ROW_MUTANTS,
   ...CHAINED_FAULT_MUTANTS,
   ...COMMIT_SHORTCUT_MUTANTS,
+  ...APPEND_MUTANTS,
 ]

@@ -22,6 +22,7 @@ export const MODELS: readonly string[] = [
   'test/simulation/nodes/nodes.test.ts',
   'test/simulation/nodes/progress.test.ts',
   'test/simulation/nodes/watches.test.ts',
+  'test/store/append/model.test.ts',
   'test/store/cold/order.test.ts',
   'test/store/level/level-model.test.ts',
   'test/store/log-reads.test.ts',

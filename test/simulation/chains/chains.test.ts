@@ -3,7 +3,7 @@
  * without repair, writes go on, and the bucket catches up within the RPO.
  * Method: whole nodes in virtual time on simulated volumes (simulation.ts). Most tests fix a part of
  * the scenario, so that one kind of chain comes with every seed. The seeds in `failedBefore` have
- * found a fault, or catch a mutant. Seeds of the last test: WAYMARK_CHAIN_SEEDS.
+ * found a fault, or catch a mutant. Seeds of the last two tests: WAYMARK_CHAIN_SEEDS.
  * @slow
  */
 import test from 'node:test'
@@ -92,4 +92,10 @@ test('clusters of one, three and five voters recover from any chain of faults', 
       failedBefore: [46_013_856, 316_598_931, 88_432_252],
       least: { faults: 2, inStarts: 1 },
     },
+  ))
+
+test('producers that retry through other nodes have each batch once after any chain of faults', () =>
+  expectRecovery(
+    { hasProducers: true },
+    { count: seedCount('WAYMARK_CHAIN_SEEDS', 10), least: { appended: 20, duplicates: 5 } },
   ))

@@ -5,8 +5,11 @@
 import assert from 'node:assert/strict'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { TP_BYTES } from '../../../src/codec/keys.ts'
+import { MetastoreWrites } from '../../../src/main/api/metastore-writes.ts'
 import { RecordStore } from '../../../src/main/api/record-store.ts'
 import type { Engine } from '../../../src/main/node/engine.ts'
+import { Producers } from '../../store/append/producers.ts'
+import { PLACES } from '../../store/cluster/calls.ts'
 import type { Dice } from '../../support/dice.ts'
 import { Callers } from '../core/callers.ts'
 import type { EventQueue } from '../core/event-queue.ts'
@@ -39,11 +42,22 @@ interface Write {
   endMs: number
 }
 
+/** The public calls of a node, with a stock of ids that lives as long as the node. */
+class Calls extends MetastoreWrites {
+  static readonly #known = new WeakMap<Engine, Calls>()
+
+  static of(engine: Engine): Calls {
+    if (!Calls.#known.has(engine)) Calls.#known.set(engine, new Calls(engine))
+    return Calls.#known.get(engine) as Calls
+  }
+}
+
 export class Ledger extends Callers {
   acknowledged = 0
   acknowledgedBytes = 0
   /** The message of the last write that has failed. */
   lastError = 'they hang'
+  readonly producers: Producers | undefined
   readonly #options: LedgerOptions
   readonly #writes: Write[] = []
   readonly #inFlight = new WeakMap<Engine, number>()
@@ -54,6 +68,13 @@ export class Ledger extends Callers {
     super(options, THINK_MS * options.settings.burst)
     this.#options = options
     this.#noise = Uint8Array.from({ length: 65_536 }, () => options.dice.below(256))
+    if (options.settings.hasProducers) {
+      this.producers = new Producers(
+        PLACES.slice(0, 3),
+        options.dice.fork(),
+        () => options.queue.nowMs,
+      )
+    }
     this.afterThinking(() => this.#writeNext())
   }
 
@@ -63,6 +84,7 @@ export class Ledger extends Callers {
 
   /** Reads all keys. Writes that were acknowledged from `untilMs` on may be missing. */
   async check(engine: Engine, where: string, untilMs = Number.POSITIVE_INFINITY): Promise<void> {
+    await this.producers?.check(Calls.of(engine), where, untilMs)
     for (let shard = 0; shard < this.#options.settings.shards; shard++) {
       // The outcomes must be those from before the read.
       const writes = this.#writes.filter(write => write.shard === shard).map(one => ({ ...one }))
@@ -88,9 +110,16 @@ export class Ledger extends Callers {
     if (engine !== undefined && this.inFlightAt(engine) < IN_FLIGHT_MAX) {
       for (let i = 0; i < settings.burst; i++) {
         machine.host.later(0, () => void this.#write(machine, engine))
+        if (this.producers) machine.host.later(0, () => void this.#append(machine, engine))
       }
     }
     this.afterThinking(() => this.#writeNext())
+  }
+
+  async #append({ host }: Machine, engine: Engine): Promise<void> {
+    this.#inFlight.set(engine, this.inFlightAt(engine) + 1)
+    await this.producers?.send(Calls.of(engine), () => !host.isDying).catch(this.#options.onDefect)
+    this.#inFlight.set(engine, this.inFlightAt(engine) - 1)
   }
 
   async #write(machine: Machine, engine: Engine): Promise<void> {

@@ -29,6 +29,8 @@ export interface ChainSettings {
   readonly valueBytesMax: number
   /** So many writes begin together. A large burst is in flight before a full disk can stop it. */
   readonly burst: number
+  /** Whether idempotent producers call append() beside the writers. Only a scenario sets it. */
+  readonly hasProducers?: boolean
 }
 
 export function drawSettings(dice: Dice): ChainSettings {

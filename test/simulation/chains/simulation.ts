@@ -22,7 +22,17 @@ const DRAWN: readonly EpisodeName[] = [
 
 /** Counts of one run, which show what its seed has covered. */
 export type ChainOutcome = Readonly<
-  Record<EpisodeName | 'writes' | 'faults' | 'inStarts' | 'whileFull' | 'timeMs', number>
+  Record<
+    | EpisodeName
+    | 'writes'
+    | 'appended'
+    | 'duplicates'
+    | 'faults'
+    | 'inStarts'
+    | 'whileFull'
+    | 'timeMs',
+    number
+  >
 >
 
 /** Replaces parts of what the seed would draw. */
@@ -74,6 +84,8 @@ function outcomeOf(
   return {
     ...Object.fromEntries(counts),
     ...{ faults: sum('faults'), inStarts: sum('inStarts'), whileFull: sum('whileFull') },
+    appended: ledger.producers?.counts.acknowledged ?? 0,
+    duplicates: ledger.producers?.counts.duplicates ?? 0,
     ...{ writes: ledger.acknowledged, timeMs: Math.round(queue.nowMs) },
   }
 }

@@ -28,7 +28,7 @@ export interface Surroundings {
 export interface SubstituteOptions {
   readonly dice: Dice
   readonly segmentBytesMax: number
-  /** Those of the process whose event runs. */
+  /** The surroundings of the process whose event runs. */
   readonly surroundings: () => Surroundings
   readonly onDefect: (error: unknown) => void
 }

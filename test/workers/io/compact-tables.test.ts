@@ -11,9 +11,10 @@ import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import fc from 'fast-check'
+import * as appends from '../../../src/codec/append-rows.ts'
 import { tableKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../../src/codec/bucket/manifest.ts'
-import { compareBytes } from '../../../src/codec/bytes.ts'
+import { ByteWriter, compareBytes } from '../../../src/codec/bytes.ts'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import type { KeyRange } from '../../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
@@ -459,4 +460,33 @@ test('no new table reaches over a cut', async () => {
     outputs.map(({ description }) => description.rows),
     [3, 1, 6],
   )
+})
+
+test('an expired producer hides its older versions in deeper tables, and a result leaves nothing', async () => {
+  const producer = { expiresAt: 1, epoch: 0, nextSequence: 1, batches: [] }
+  const result = { expiresAt: 1, contentHash: [0, 0] as const, answer: Uint8Array.of(2) }
+  const versions = [
+    [
+      appends.producerKey(new DataView(new ArrayBuffer(20)), 0, 7),
+      appends.writeProducer(new ByteWriter(), producer),
+    ],
+    [
+      appends.appendResultKey(new Uint8Array(16)),
+      appends.writeAppendResult(new ByteWriter(), result),
+    ],
+  ] as const
+  const rows = versions.map(([key, value]) => ({
+    key: key.slice(),
+    sequence: 9,
+    isDelete: false,
+    value: value.take(),
+  }))
+  const file = fileOf(rows, 1, 100)
+  const below = [{ smallest: Uint8Array.of(0), greatest: Uint8Array.of(255) }]
+  const outputs = await compact(
+    contextOf(await bucketOf([file])),
+    jobOf([file.description], { below }),
+  )
+  const left = outputs.map(({ description }) => [description.rows, description.deletes])
+  assert.deepEqual(left, [[1, 1]])
 })

@@ -1,0 +1,294 @@
+/** Goal: planFetch() keeps its budgets and limits, and its wait costs commits only what it must. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { getEventListeners } from 'node:events'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { RowBatchReader } from '../../../src/codec/row-batch.ts'
+import { type FetchRequest, Metastore, ReadReplica } from '../../../src/index.ts'
+import { engineOf } from '../../../src/main/api/metastore.ts'
+import { ReadsHere } from '../../../src/main/shard/reads-here.ts'
+import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
+import { until } from '../../support/until.ts'
+import { Actor, openStore, TP } from '../threads/actor.ts'
+import { append, basesOf, by, newRequest, partitionOf, requestOf } from './calls.ts'
+
+/** Only an event ends this wait in time. */
+const LONG = { waitMs: 3_600_000, timeoutMs: 60_000 }
+const OTHER = partitionOf(1)
+const at = (offset: number, topicPartition = TP): FetchRequest => ({ topicPartition, offset })
+const isWatched = (store: Metastore): boolean =>
+  engineOf(store).shards.some(({ logWatches }) => logWatches.isActive)
+
+test('budgets are spent in the order of the requests, across shards', async () => {
+  await using own = await openStore({ shards: 2 })
+  const { store } = own
+  const all = [0, 1, 2, 3, 4, 5, 6, 7].map(partitionOf)
+  const [[a, c], [b]] = [0, 1].map(shard => all.filter(tp => store.shardOf(tp) === shard))
+  for (const topicPartition of [a, b, c, a, b, c, a, b, c]) await append(store, { topicPartition })
+  const plan = async (maxBytes: number, ...budgets: number[]) => {
+    const requests = [a, b, c].map((tp, i) => ({ ...at(0, tp), maxBytes: budgets[i] }))
+    return basesOf(await store.planFetch(requests, { maxBytes }))
+  }
+  assert.deepEqual(await plan(1000, 10, 11, 1000), [[0], [0, 1], [0, 1, 2]])
+  assert.deepEqual(await plan(50, 1000, 1000, 1000), [[0, 1, 2], [0, 1], []])
+  assert.deepEqual(await plan(51, 10, 1000, 1000), [[0], [0, 1, 2], [0, 1]])
+  assert.deepEqual(await plan(0, 0, 0, 0), [[0], [], []], 'the first extent is always added')
+  // The large extent is the first of its shard, but not of the result.
+  await append(store, { topicPartition: a, sizeBytes: 100 })
+  const behind = [at(2, b), { ...at(3, a), maxBytes: 0 }, at(0, c)]
+  assert.deepEqual(basesOf(await store.planFetch(behind, { maxBytes: 21 })), [[2], [], [0, 1]])
+  assert.deepEqual(basesOf(await store.planFetch([at(4, a), at(1, b)], { maxBytes: 0 })), [[], [1]])
+})
+
+test('an unknown partition is an empty log, and an offset outside a log is an error', async () => {
+  await using own = await openStore()
+  const { store } = own
+  await append(store, { recordCount: 5 })
+  await store.setStartOffset(TP, 2)
+  const plans = await store.planFetch(
+    [at(0, OTHER), at(1, OTHER), at(1), at(2), at(5), at(6)],
+    LONG,
+  )
+  assert.deepEqual(basesOf(plans), [[], 'OUT_OF_RANGE', 'OUT_OF_RANGE', [0], [], 'OUT_OF_RANGE'])
+  assert.deepEqual(plans[0], { startOffset: 0, nextOffset: 0, extents: [] })
+  assert.deepEqual('code' in plans[2] && plans[2].details, { startOffset: 2, nextOffset: 5 })
+  assert.deepEqual(basesOf(await store.planFetch([at(6), at(5)], LONG)), ['OUT_OF_RANGE', []])
+  assert.deepEqual(await store.planFetch([], LONG), [])
+})
+
+test('requests and results have limits', async () => {
+  await using own = await openStore()
+  const { store } = own
+  const apart = Array.from({ length: 60_000 }, (_, i) => ({ position: 2 * i, sizeBytes: 1 }))
+  for (const _ of [1, 2]) await store.append(requestOf(await store.newObjectId(TP), apart))
+  const countOf = async (options = {}) => basesOf(await store.planFetch([at(0)], options))[0].length
+  assert.deepEqual([await countOf(), await countOf({ maxBytes: 2 ** 40 })], [10_000, 100_000])
+
+  const bad: [unknown, object, RegExp][] = [
+    [[at(0), null], {}, /^requests\[1\] must be an object/],
+    [[at(0), { offset: 0 }], {}, /^requests\[1\]\.topicPartition/],
+    [[at(0), at(-1)], {}, /^requests\[1\]\.offset/],
+    [[{ ...at(0), maxBytes: 0.5 }], {}, /^requests\[0\]\.maxBytes/],
+    [new Array(10_001).fill(at(0)), {}, /^requests must have at most 10000 entries, not 10001$/],
+    [at(0), {}, /^requests must be an array/],
+    [[], { maxBytes: -1 }, /^maxBytes/],
+    [[], { minBytes: '1' }, /^minBytes/],
+    [[], { waitMs: 2 ** 31 }, /^waitMs/],
+    [[], { wait: 1 }, /waitMs/],
+  ]
+  for (const [requests, options, message] of bad) {
+    await assert.rejects(store.planFetch(requests as [], options), {
+      code: 'INVALID_REQUEST',
+      message,
+    })
+  }
+})
+
+test('cold partitions are fetched concurrently, for a fetch and for an append', async () => {
+  const bucket = new TestBucket()
+  await using source = await openStore({ objectStore: bucket, compression: 'none' })
+  const partitions = Array.from({ length: 6 }, (_, i) => partitionOf(i))
+  // Each partition is in a table of its own, and enough rows keep the tables from being read whole.
+  for (const topicPartition of partitions.slice(0, 3)) {
+    const batches = Array.from({ length: 5000 }, (_, id) => ({ ...by(id, 0, 0), topicPartition }))
+    await source.store.append(requestOf(await source.store.newObjectId(TP), batches))
+    await source.store.flush()
+  }
+  const { clusterId } = source.store
+  const cold = async (call: (store: Metastore) => Promise<unknown>): Promise<unknown> => {
+    const options = { ...source.options, dataDir: join(source.options.dataDir, randomUUID()) }
+    await using store = await Metastore.restore({
+      ...options,
+      repeatSlowRequests: false,
+      from: { clusterId },
+    })
+    using held = bucket.hold(TABLE_GETS)
+    const before = bucket.calls.length
+    const result = call(store)
+    const tables = () =>
+      new Set(
+        bucket.calls.slice(before).flatMap(({ keys }) => keys.filter(key => key.endsWith('.sst'))),
+      )
+    await until('all tables are asked for', () => tables().size === 3)
+    held.end()
+    return await result
+  }
+  const requests = partitions.map(tp => at(0, tp))
+  assert.deepEqual(await cold(store => store.planFetch(requests).then(basesOf)), [
+    [0],
+    [0],
+    [0],
+    [],
+    [],
+    [],
+  ])
+  const next = partitions.slice(0, 3).map(topicPartition => ({ ...by(4000, 0, 1), topicPartition }))
+  assert.deepEqual(await cold(store => append(store, ...next)), [5000, 5000, 5000])
+})
+
+for (const readPath of ['auto', 'worker'] as const) {
+  test(`a fetch waits until it has minBytes, with readPath ${readPath}`, async () => {
+    await using own = await openStore({ shards: 2, readPath })
+    const { store } = own
+    const all = [0, 1, 2, 3].map(partitionOf)
+    const waiting = store.planFetch(
+      all.map(tp => at(0, tp)),
+      { ...LONG, minBytes: 40 },
+    )
+    await until(() => isWatched(store))
+    for (const topicPartition of all) await append(store, { topicPartition })
+    assert.deepEqual(basesOf(await waiting), [[0], [0], [0], [0]])
+    assert.equal(isWatched(store), false)
+  })
+}
+
+test('a wait ends with its time, with an error, or with its signal', async () => {
+  await using own = await openStore()
+  const { store } = own
+  await append(store, {})
+  assert.deepEqual(basesOf(await store.planFetch([at(0)], { waitMs: 20, minBytes: 11 })), [[0]])
+  assert.deepEqual(basesOf(await store.planFetch([at(1)], { ...LONG, minBytes: 0 })), [[]])
+  await assert.rejects(store.planFetch([at(1)], { ...LONG, timeoutMs: 1 }), { code: 'UNAVAILABLE' })
+
+  const abort = new AbortController()
+  const { signal } = abort
+  const truncated = store.planFetch([at(0)], { ...LONG, minBytes: 11, signal })
+  await store.setStartOffset(TP, 1)
+  assert.deepEqual(basesOf(await truncated), ['OUT_OF_RANGE'])
+  const removed = store.planFetch([at(1)], LONG)
+  await store.removeTopics([TP.topicId])
+  assert.deepEqual(basesOf(await removed), ['OUT_OF_RANGE'])
+  assert.equal(getEventListeners(signal, 'abort').length, 0)
+
+  const aborted = store.planFetch([at(0)], { ...LONG, signal })
+  abort.abort('gone')
+  await assert.rejects(aborted, /gone/)
+  assert.deepEqual([isWatched(store), engineOf(store).waits.count], [false, 0])
+})
+
+test('an append between the read of a fetch and its wait is not missed', async () => {
+  await using own = await openStore({ readPath: 'worker' })
+  const { store } = own
+  const request = await newRequest(store, {})
+  const { reads } = engineOf(store).shards[0]
+  const { workerRoute } = reads
+  reads.workerRoute = async (...read) => {
+    reads.workerRoute = workerRoute
+    const found = await workerRoute(...read)
+    await store.append(request)
+    return found
+  }
+  assert.deepEqual(basesOf(await store.planFetch([at(0)], LONG)), [[0]])
+})
+
+test('10 000 waiting fetches add no work to the commits of other partitions', async t => {
+  await using own = await openStore()
+  const { store } = own
+  const rows = t.mock.method(RowBatchReader.prototype, 'next').mock
+  const reads = t.mock.method(ReadsHere.prototype, 'searchCommitted').mock
+  const requests = await Promise.all(
+    Array.from({ length: 61 }, () => newRequest(store, {}, by(1, 0, 9))),
+  )
+  await store.append(requests[60])
+  const workOfCommits = async (): Promise<number[]> => {
+    for (const mock of [rows, reads]) mock.resetCalls()
+    for (const request of requests.splice(0, 20)) await store.append(request)
+    return [rows.callCount(), reads.callCount()]
+  }
+  assert.deepEqual(await workOfCommits(), [0, 0], 'nobody waits')
+  const waiting = [store.planFetch([at(0, OTHER)], LONG)]
+  const withOne = await workOfCommits()
+  for (let i = 2; i <= 10_000; i++) waiting.push(store.planFetch([at(0, partitionOf(i))], LONG))
+  assert.deepEqual([await workOfCommits(), withOne[1]], [withOne, 0])
+
+  await append(store, { topicPartition: OTHER })
+  assert.deepEqual([basesOf(await waiting[0]), reads.callCount()], [[[0]], 1])
+  assert.equal(engineOf(store).waits.count, 9999)
+  await store.close()
+  const plans = (await Promise.all(waiting.slice(1))).flatMap(basesOf)
+  assert.deepEqual(plans, new Array(9999).fill([]), 'close() lets them return what they have')
+})
+
+test('waiting calls have limits', async () => {
+  await using own = await openStore()
+  const { store } = own
+  const { waits } = engineOf(store)
+  const overloaded = { code: 'OVERLOADED', message: /the limits are 100000 and 1000000$/ }
+  const wide = { partitionCount: 999_999, end() {} }
+  waits.add(wide)
+  await assert.rejects(store.planFetch([at(0), at(0, OTHER)], LONG), overloaded)
+  waits.remove(wide)
+  for (let i = 1; i < 100_000; i++) waits.add({ partitionCount: 1, end() {} })
+  const last = store.planFetch([at(0)], LONG)
+  await assert.rejects(store.planFetch([at(0)], LONG), overloaded)
+  await append(store, {})
+  assert.deepEqual(basesOf(await last), [[0]])
+})
+
+test('nothing waits after close(), also if the first read was still in flight', async () => {
+  await using own = await openStore({ readPath: 'worker' })
+  const reading = own.store.planFetch([at(0)], LONG)
+  await own.store.close()
+  assert.deepEqual(basesOf(await reading), [[]])
+
+  await using crashing = await openStore()
+  const rejected = assert.rejects(crashing.store.planFetch([at(0)], LONG), { code: 'CLOSED' })
+  await crashing.store.close({ abrupt: true })
+  await rejected
+})
+
+test('an attached thread waits for the appends of others, until either side closes', async () => {
+  await using own = await openStore()
+  const { store } = own
+  await using actor = await Actor.attach(store)
+  const waiting = actor.run(
+    ({ store, tp }, options) => store.planFetch([{ topicPartition: tp, offset: 0 }], options),
+    { ...LONG, minBytes: 30 },
+  )
+  await until(() => isWatched(store))
+  for (let i = 0; i < 3; i++) await append(store, {})
+  assert.deepEqual(basesOf(await waiting), [[0, 1, 2]])
+  await until(() => !isWatched(store))
+
+  void actor.run(
+    ({ store, tp }, options) => store.planFetch([{ topicPartition: tp, offset: 3 }], options),
+    LONG,
+  )
+  await until(() => isWatched(store))
+  await actor[Symbol.asyncDispose]()
+  await until('a terminated thread leaves no watcher', () => !isWatched(store))
+
+  for (const closesOwner of [false, true]) {
+    await using attached = await Metastore.attach(store.share())
+    const ended = attached.planFetch([at(3)], LONG)
+    await until(() => isWatched(store))
+    await (closesOwner ? store : attached).close()
+    assert.deepEqual(basesOf(await ended), [[]])
+    if (!closesOwner) await until(() => !isWatched(store))
+  }
+})
+
+test('a read replica waits for appends in a tail and in a manifest', async t => {
+  await using own = await openStore()
+  const { store } = own
+  await using replica = await ReadReplica.open({
+    dataDir: join(own.options.dataDir, 'replica'),
+    objectStore: own.options.objectStore,
+    clusterId: store.clusterId,
+    workers: 1,
+  })
+  const reads = t.mock.method(ReadsHere.prototype, 'searchCommitted').mock
+  const idle = replica.planFetch([at(0, OTHER)], LONG)
+  for (const [offset, upload] of [() => store.shipTail(), () => store.flush()].entries()) {
+    const waiting = replica.planFetch([at(offset)], LONG)
+    reads.resetCalls()
+    await append(store, {})
+    await upload()
+    await replica.refresh()
+    assert.deepEqual(basesOf(await waiting), [[offset]])
+    if (offset === 0) assert.equal(reads.callCount(), 1, 'a tail wakes only its partitions')
+  }
+  await replica.close()
+  assert.deepEqual(basesOf(await idle), [[]])
+})
