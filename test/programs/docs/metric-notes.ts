@@ -15,7 +15,7 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
     '`code` is OK, the [code of the error](../store/errors.md), or OTHER. `put` and `delete` of ' +
     'rows count as `records.batch`, a page of a scan as `records.page` or `listExtents`',
   waymark_call_rows_total:
-    'The extents of `addObjects`, and the queries, keys, operations or specs of the other calls',
+    'The extents of `addObjects`, the batches of `append`, and the entries of the other calls',
   waymark_reads_total:
     '`memory` or `files` on the calling thread, or `worker`. Each lookup of a batch is a read, ' +
     'but a batch that another node has forwarded is one read. Failed reads do not count',
