@@ -145,7 +145,7 @@ function rejectBatch(batch: AppendBatch, where: string, objectBytes: number): ne
     checkNumber(producer.sequence, `${where}.producer.sequence`, INT32_MAX)
   }
   throw invalidRequest(
-    `${where} has ${sizeBytes} bytes at position ${position}, but the object ends at ${objectBytes}`,
+    `${where} has ${sizeBytes} bytes at position ${position}, but the object has ${objectBytes}`,
   )
 }
 

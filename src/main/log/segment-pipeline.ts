@@ -14,9 +14,9 @@
  * no memory. Any other error ends the log.
  *
  * A failed step 1 keeps no bytes. It tries smaller files if the log could not go on otherwise: when
- * it has no older segment to remove, or has used half of its reserve (segment-sizes.ts). When all of
- * the reserve is used, the waiting records may be the truncations that free the disk. Their segment
- * then borrows the space that the dataDir keeps for emergencies.
+ * it has no older segment to remove, or has used half of its reserve (segment-sizes.ts). When all
+ * of the reserve is used, the waiting records may be the truncations that free the disk. Their
+ * segment then borrows the space that the dataDir keeps for emergencies.
  */
 import { markLeftovers, segmentName } from '../../codec/log/segment-header.ts'
 import { backoffMs } from '../../shared/backoff.ts'

@@ -38,7 +38,7 @@ export class FinalUpload {
   readonly #context: StorageContext
   readonly #ledOf: (shard: number) => ShardStorage | undefined
   readonly #duties = new Map<number, Duty>()
-  /** Those of shards that this node leads no more. */
+  /** The shippers of shards that this node no longer leads. */
   readonly #shippers = new Set<TailShipper>()
   #isClosing = false
   #isStopped = false

@@ -48,7 +48,7 @@ async function syncNameIfEmpty(path: string): Promise<void> {
   try {
     if (!isThrowaway(path) && (await readdir(path)).length === 0) await syncDirectory(dirname(path))
   } catch (error) {
-    // Somebody else may have made the directory, in a parent that this process cannot sync.
+    // The directory may have been made by another user, in a parent that this process cannot sync.
     if ((error as NodeJS.ErrnoException).code === 'EIO') throw error
   }
 }

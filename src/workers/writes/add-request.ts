@@ -3,7 +3,7 @@
  * All partitions are decoded first, so that their heads can be loaded concurrently. Then next()
  * visits them in their order. Nothing is allocated for a partition.
  *
- * Invariant: next() adds each partition to the hashes of its objects, whether it is appended or not.
+ * Invariant: next() adds each partition to the hashes of its objects, appended or not.
  */
 import { ByteReader } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'

@@ -1,6 +1,6 @@
 /**
- * The common part of the requests of addObjects and append on the worker: a copy of their bytes, and
- * the decoded numbers of their partitions.
+ * What the requests of addObjects and append have in common on the worker: a copy of their bytes,
+ * and the decoded numbers of their partitions.
  *
  * Invariants
  *  1. All positions are in the copy, which is followed by spare bytes. So a load of a whole word

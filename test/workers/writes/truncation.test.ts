@@ -38,7 +38,7 @@ class Logs {
   readonly shard: Shard
   /** The next offset of each partition. */
   readonly ends: number[] = []
-  /** Of all writes by write(). */
+  /** The batches that write() has made. */
   readonly batches: Uint8Array[] = []
 
   constructor() {
