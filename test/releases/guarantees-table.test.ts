@@ -134,6 +134,18 @@ const GUARANTEES: Record<string, [since: string, ...tests: string[]]> = {
     'store/final-upload: close() resolves when the bucket hangs or fails, and tells what is missing',
     'store/cluster/final-upload: under load leave all acknowledged writes in the bucket',
   ],
+  'Appended once': [
+    '0.9.0',
+    'store/append/append: a repeat returns the first result, and other batches are a conflict',
+    'store/append/stored: a forgotten result never appends twice',
+    'store/append/cluster: the store retries a response that a failover has lost',
+    'store/append/cluster: producers that retry through other nodes have each batch once',
+  ],
+  'A waiting fetch misses no append': [
+    '0.9.0',
+    'store/append/plan-fetch: an append between the read of a fetch and its wait is not missed',
+    'store/append/cluster: is woken on every node, also after a failover',
+  ],
 }
 
 const MIB = 1024 * 1024
