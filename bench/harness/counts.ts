@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import type { Round } from './measure.ts'
+import { sum } from './statistics.ts'
 import type { Run } from './suite.ts'
 
 export const DIRTY_KIB = 'dirty KiB'
@@ -46,6 +47,23 @@ function ioFields(): (name: string) => number {
 export function ownCountsWithCpu(): Counts {
   const { user, system } = process.cpuUsage()
   return { [CPU_US]: user + system, ...ownCounts() }
+}
+
+/**
+ * The CPU time of another process and of its ended children, in microseconds. Linux only.
+ * @returns 0 if the process has ended, because its parent's time then includes it
+ */
+export function cpuUsOf(pid: number): number {
+  let stat: string
+  try {
+    stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  } catch (error) {
+    if (HAS_IO) return 0
+    throw error
+  }
+  // Fields 14 to 17 of proc(5), in hundredths of a second. The name before them may have spaces.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return sum(fields.slice(11, 15).map(Number)) * 10_000
 }
 
 /** Says in the set-up what this system does not count. */

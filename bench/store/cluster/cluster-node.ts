@@ -3,6 +3,7 @@
  * itself. It is driven by the process that forked it, and ends with it.
  */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import { NodeAppends } from '../../append/node-appends.ts'
 import { NodeLookups } from '../../cluster/node-lookups.ts'
 import { ownCountsWithCpu } from '../../harness/counts.ts'
 import { Metastore } from '../../harness/measured-store.ts'
@@ -28,6 +29,7 @@ interface OpenNode {
   share: Share
   loads: NodeLoads
   lookups?: NodeLookups
+  appends?: NodeAppends
   writers: NodeWriters
   flow?: NodeFlow
 }
@@ -76,6 +78,11 @@ const HANDLERS: Handlers = {
   load: ask => opened().loads.run(ask.kind, ask),
   prepareLookups: order => lookups().prepare(order),
   lookUp: order => lookups().run(order),
+  append: order => {
+    const own = opened()
+    own.appends ??= new NodeAppends(own.store, own.nodeId)
+    return own.appends.run(order)
+  },
   beginWriting: async ask => opened().writers.begin(ask.shards),
   endWriting: ask => opened().writers.end(ask.since),
   beginFlow: async ask => {

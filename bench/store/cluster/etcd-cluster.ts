@@ -5,12 +5,13 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, openSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import type { Answers } from '../../harness/answers.ts'
+import { cpuUsOf } from '../../harness/counts.ts'
 import { Random } from '../../harness/random.ts'
 import { recordKey } from '../support/records.ts'
 import { ValueMaker } from '../support/values.ts'
@@ -131,13 +132,6 @@ export class EtcdCluster implements AsyncDisposable {
     await Promise.all(this.#children.map(stop))
     process.off('exit', this.#killAll)
   }
-}
-
-/** Fields 14 and 15 of proc(5)'s stat, in hundredths of a second; the name before may have spaces. */
-function cpuUsOf(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) * 10_000
 }
 
 async function answering(port: number): Promise<GrpcConnection> {

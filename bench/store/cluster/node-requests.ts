@@ -1,5 +1,6 @@
 /** What the bench asks of a node's process (cluster-node.ts), and what it is answered. */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import type { AppendOrder, AppendReport } from '../../append/node-appends.ts'
 import type { LookupOrder, LookupReport } from '../../cluster/lookup-loop.ts'
 import type { Counts } from '../../harness/counts.ts'
 import type { Load, LoadReport } from './timed-load.ts'
@@ -28,6 +29,8 @@ export interface NodeRequests {
   /** Before each round of the suite `cluster`, outside of its clock. */
   prepareLookups: { ask: LookupOrder; answer: unknown }
   lookUp: { ask: LookupOrder; answer: LookupReport }
+  /** A round of the workload `leaderless`. */
+  append: { ask: AppendOrder; answer: AppendReport }
   /** Puts one row after the other to each of these shards, until told to end. */
   beginWriting: { ask: { shards: number[] }; answer: unknown }
   /**

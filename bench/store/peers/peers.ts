@@ -33,6 +33,7 @@ export const ETCD = 'etcd'
 export const INSTALL_PEERS = 'npm ci --prefix bench'
 /** The folder of bench/package.json, from the compiled copy of this module. */
 const FOLDER = new URL('../../../../bench/', import.meta.url)
+export const requirePeer: NodeJS.Require = createRequire(new URL('package.json', FOLDER))
 
 const ETCD_SETTINGS = '3 members on loopback, defaults; gRPC, one connection a member'
 
@@ -67,8 +68,12 @@ export function loadPeers(
 
 export function loadPeer(name: string, isLarge = false): Contender {
   if (!isInstalled(name)) throw new Error(`the package is not installed. Run \`${INSTALL_PEERS}\`.`)
-  const { version } = JSON.parse(readFileSync(manifestOf(name), 'utf8'))
-  return { name, version, ...LOAD[name](createRequire(new URL('package.json', FOLDER)), isLarge) }
+  return { name, version: versionOf(name), ...LOAD[name](requirePeer, isLarge) }
+}
+
+/** The version of an installed package. */
+export function versionOf(name: string): string {
+  return JSON.parse(readFileSync(manifestOf(name), 'utf8')).version
 }
 
 /** Whether etcd is there. The set-up says so too. */

@@ -1,9 +1,9 @@
-/** Debian's PostgreSQL on loopback, with a database of its own that logs its changes. */
+/** Debian's PostgreSQL on loopback, with a database of its own. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { chown, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { Child } from '../chaos/child.ts'
 import { eventually } from '../history/topic-client.ts'
@@ -22,15 +22,24 @@ export function whyNoPostgres(): string | undefined {
   return existsSync(join(HOME, 'postgres')) ? undefined : "Debian's postgresql-15 is missing"
 }
 
+/** The server logs its changes for Debezium, and syncs nothing. */
+const FOR_TESTS = ['wal_level=logical', 'fsync=off', 'unix_socket_directories=']
+
 export interface Postgres extends AsyncDisposable {
+  /** The parent of all the server's processes. */
+  readonly pid: number
+  readonly directory: string
   sql(statements: string): Promise<unknown>
 }
 
-export async function startPostgres(port: number, logFile: string): Promise<Postgres> {
-  const data = await mkdtemp(join(tmpdir(), 'waymark-postgres-'))
+export async function startPostgres(
+  port: number,
+  logFile: string,
+  { parent = tmpdir(), settings = FOR_TESTS } = {},
+): Promise<Postgres> {
+  const data = await mkdtemp(resolve(parent, 'waymark-postgres-'))
   if (isRoot) await chown(data, NOBODY, NOBODY)
   await execute([...AS_USER, join(HOME, 'initdb'), '--no-sync', '-U', 'postgres', '-D', data])
-  const settings = ['wal_level=logical', 'fsync=off', 'unix_socket_directories=']
   const listen = ['-h', '127.0.0.1', '-p', `${port}`]
   const flags = [...listen, '-D', data, ...settings.flatMap(setting => ['-c', setting])]
   const server = new Child([...AS_USER, join(HOME, 'postgres'), ...flags], { logFile, onLine() {} })
@@ -39,6 +48,8 @@ export async function startPostgres(port: number, logFile: string): Promise<Post
   const answers = () => sql('select 1').then(Boolean, () => false)
   await eventually(() => 'the start of PostgreSQL', answers)
   return {
+    pid: server.pid as number,
+    directory: data,
     sql,
     async [Symbol.asyncDispose]() {
       // SIGKILL would leave its other processes.

@@ -1,0 +1,81 @@
+/**
+ * The workloads `append` and `producers`. Each call gets an object id, and commits an object with
+ * one batch for each of its partitions. Each caller has partitions of its own unless the case says
+ * otherwise, so that PostgreSQL waits for no lock. Waymark's CPU time includes the flush of all
+ * rows of the round, and the compactions that follow.
+ */
+import { CPU_US } from '../harness/counts.ts'
+import type { Case } from '../harness/measure.ts'
+import { BASELINE } from '../harness/targets.ts'
+import { runLoad } from '../store/cluster/timed-load.ts'
+import { type AppendContext, cpuTarget, newGroups, roundsOf } from './context.ts'
+import type { LogStore } from './log-store.ts'
+import { callOf, Writer } from './writers.ts'
+
+interface Shape {
+  readonly width: number
+  readonly callers: number
+  /** Whether each batch has a producer. */
+  readonly hasProducers?: boolean
+  /** Whether all callers append to the same partitions. */
+  readonly isShared?: boolean
+}
+
+const NARROW: Shape = { width: 5, callers: 64 }
+const WIDE: Shape = { width: 50, callers: 64 }
+const SMALL_CALLERS = 4
+
+/** One caller makes too few calls to warm up V8, so its case is not the first. */
+export const APPENDS = {
+  '5 batches': NARROW,
+  '5 batches with producers': { ...NARROW, hasProducers: true },
+  '5 batches, one caller': { ...NARROW, callers: 1 },
+  '50 batches': WIDE,
+  '50 batches with producers': { ...WIDE, hasProducers: true },
+  '50 batches with producers, shared partitions': { ...WIDE, hasProducers: true, isShared: true },
+} satisfies Record<string, Shape>
+
+export async function runAppends(context: AppendContext): Promise<void> {
+  for (const [variant, shape] of Object.entries(APPENDS)) {
+    const cases: Case[] = []
+    for (const store of context.stores) {
+      const rounds = await appendRounds(context, store, shape)
+      cases.push({ ...rounds, workload: 'append', variant, targets: cpuTarget(store, 0.2) })
+    }
+    await context.measure(...cases)
+  }
+}
+
+/** Waymark alone: the cases with and without producers alternate. */
+export async function runProducers(context: AppendContext): Promise<void> {
+  const targets = [{ detail: CPU_US, beside: BASELINE, isMost: true, must: 3, aim: 2 }]
+  for (const plain of ['5 batches', '50 batches'] as const) {
+    const caseOf = async (variant: keyof typeof APPENDS): Promise<Case> => ({
+      ...(await appendRounds(context, context.stores[0], APPENDS[variant])),
+      ...{ workload: 'producers', variant },
+      ...(variant === plain ? { isBaseline: true } : { targets }),
+    })
+    await context.measure(await caseOf(plain), await caseOf(`${plain} with producers`))
+  }
+}
+
+async function appendRounds(
+  { isSmall, roundMs }: AppendContext,
+  store: LogStore,
+  { width, callers, hasProducers, isShared }: Shape,
+): Promise<Omit<Case, 'workload' | 'variant'>> {
+  const inFlight = isSmall ? Math.min(callers, SMALL_CALLERS) : callers
+  const groups = await newGroups(store, isShared ? 1 : inFlight, width)
+  const writers = Array.from(
+    { length: inFlight },
+    (_, i) => new Writer(store.calls, groups[i % groups.length], hasProducers ? i : undefined),
+  )
+  const rounds = roundsOf(store, async answers => {
+    const load = { inFlight, durationMs: roundMs }
+    const report = await runLoad(load, answers, callOf(writers, answers))
+    await store.settle()
+    for (const group of groups) group.check(answers)
+    return report
+  })
+  return { ...rounds, unit: 'appends' }
+}

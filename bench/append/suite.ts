@@ -1,0 +1,62 @@
+/**
+ * The suite `append`: the two calls of a broker without partition leaders, on one node beside
+ * PostgreSQL. Both stores sync each commit, and are called from this process. The CPU time of a
+ * call counts this process and all processes of PostgreSQL's server.
+ */
+import { tmpdir } from 'node:os'
+import { dirname } from 'node:path'
+import { integer, toggle } from '../harness/flags.ts'
+import { machine } from '../harness/machine.ts'
+import { WAYMARK } from '../harness/measure.ts'
+import { defineSuite, type Run } from '../harness/suite.ts'
+import { INSTALL_PEERS } from '../store/peers/peers.ts'
+import { runAppends, runProducers } from './appends.ts'
+import { runFetches } from './fetches.ts'
+import { runLeaderless } from './leaderless.ts'
+import { openWaymark, WAYMARK_SETTINGS } from './log-store.ts'
+import { POSTGRES, PostgresStore, whyNoPostgresPeer } from './postgres.ts'
+
+export const suite = defineSuite({
+  workloads: {
+    append: 'Append an object, with 64 callers unless a case says otherwise',
+    producers: 'Append with a producer for each batch, against none',
+    fetch: 'Plan a fetch of ten partitions, with 64 callers unless a case says otherwise',
+    leaderless: 'Commit objects of 50 batches on all three nodes of a cluster',
+  },
+  rounds: 5,
+  flags: {
+    roundMs: integer('the duration of a round', [10, 60_000], 1500, 20),
+    connections: integer("the size of PostgreSQL's pool", [1, 90], 8, 4),
+    alone: toggle('leaves out PostgreSQL, even if it is installed'),
+  },
+  notes: `\`.ci/install postgres\` installs PostgreSQL on Debian, and \`${INSTALL_PEERS}\` its client.
+Under root it runs as the user nobody, who must be able to enter --directory.`,
+
+  async run(run, { roundMs, connections, alone }) {
+    run.uses({ name: WAYMARK, version: machine().version, settings: WAYMARK_SETTINGS })
+    if (['append', 'producers', 'fetch'].some(run.wants)) {
+      const hasPeer = !alone && (run.wants('append') || run.wants('fetch'))
+      await using waymark = await openWaymark(run.directory)
+      await using postgres = hasPeer ? await startPeer(run, connections) : undefined
+      const context = { ...run, roundMs, stores: postgres ? [waymark, postgres] : [waymark] }
+      if (run.wants('append')) await runAppends(context)
+      if (run.wants('producers')) await runProducers(context)
+      if (run.wants('fetch')) await runFetches(context)
+    }
+    if (run.wants('leaderless')) await runLeaderless(run, roundMs)
+  },
+})
+
+/** The set-up names the peer, or says why it is missing. */
+async function startPeer(run: Run, connections: number): Promise<PostgresStore | undefined> {
+  const reason = whyNoPostgresPeer()
+  if (reason !== undefined) {
+    run.lacks(POSTGRES, reason)
+    return undefined
+  }
+  // Only its owner can enter the run's own folder, so the server's data is next to it.
+  const parent = run.isSmall ? tmpdir() : dirname(run.directory)
+  const store = await PostgresStore.start(parent, run.directory, connections)
+  for (const tool of await store.tools()) run.uses(tool)
+  return store
+}
