@@ -90,6 +90,8 @@ export interface Figure
   roundMs: number
   targets?: Outcome[]
   details?: Record<string, number>
+  /** The value in each round, by name: RATE and each detail that all rounds have. */
+  byRound?: Record<string, number[]>
   /** Answers that were checked in all rounds. */
   checked: number
   /** The hash of the first round's answers, eight hexadecimal digits. */
@@ -153,9 +155,15 @@ function figureOf(own: Measured): Omit<Figure, 'title'> {
     roundMs: median(rounds.map(({ elapsedMs }) => elapsedMs)),
     ...mediansOf(rounds.map(statisticsOf)),
     ...(Object.keys(details).length > 0 && { details }),
+    byRound: { [RATE]: rates, ...detailsByRound(own) },
     checked: sum(rounds.map(({ answers }) => answers.checked)),
     hash: rounds[0].answers.hash.toString(16).padStart(8, '0'),
   }
+}
+
+function detailsByRound(own: Measured): Record<string, number[]> {
+  const all = Object.keys(detailsOf(own)).map(name => [name, valuesOf(own, name)] as const)
+  return Object.fromEntries(all.filter(([, values]) => values.every(Number.isFinite)))
 }
 
 function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure> {

@@ -3,22 +3,20 @@ import { AS_IT_COMES, KAFKA } from '../../broker/bench/brokers/subjects.ts'
 import { CPU_MS, WIRE_BYTES } from '../../broker/bench/size/follow.ts'
 import { BURST_MS, ELECTIONS, FAILED, STALL_MS } from '../../broker/bench/size/storm.ts'
 import * as trickle from '../../broker/bench/size/trickle.ts'
-import { type Blocks, commands, msOf, ratio, rough, table } from './markdown.ts'
+import { type Blocks, command, latenciesOf, msOf, rough, table } from './markdown.ts'
+import { rateRatio } from './ratios.ts'
 import { detailOf, type Kept } from './results.ts'
 
 const PARTITIONS = [1000, 10_000]
 
 const mbOf = ({ medianMbPerSecond = Number.NaN }: Kept): number => medianMbPerSecond
 const rateOf = ({ median }: Kept): number => median
-const latencies = ({ p50Us = Number.NaN, p99Us = Number.NaN }: Kept): string[] =>
-  [p50Us, p99Us].map(us => rough(us / 1000))
 
 export const BROKER_BLOCKS: Blocks = {
   kafka({ kafka }) {
     const row = (name: string, workload: string, ending: string, measureOf = mbOf) => {
-      const own = measureOf(kafka.of(workload, ending))
-      const peer = measureOf(kafka.of(workload, AS_IT_COMES, KAFKA))
-      return [name, own, peer, ratio(own / peer)]
+      const [own, peer] = [kafka.of(workload, ending), kafka.of(workload, AS_IT_COMES, KAFKA)]
+      return [name, measureOf(own), measureOf(peer), rateRatio(own, peer)]
     }
     const lone = 'consume a backlog of single messages'
     const rates = table(
@@ -35,12 +33,12 @@ export const BROKER_BLOCKS: Blocks = {
     const times = table(
       ['produce latency at 1000 requests a second', 'p50, ms', 'p99, ms'],
       [
-        ['Waymark', ...latencies(kafka.of('latency', 'directory'))],
-        ['Kafka', ...latencies(kafka.of('latency', AS_IT_COMES, KAFKA))],
-        ['Waymark on simulated S3', ...latencies(kafka.of('latency', 'S3'))],
+        ['Waymark', ...latenciesOf(kafka.of('latency', 'directory'))],
+        ['Kafka', ...latenciesOf(kafka.of('latency', AS_IT_COMES, KAFKA))],
+        ['Waymark on simulated S3', ...latenciesOf(kafka.of('latency', 'S3'))],
       ],
     )
-    return [commands('kafka'), rates, times].join('\n\n')
+    return [command(kafka), rates, times].join('\n\n')
   },
 
   quiet({ quiet }) {
@@ -57,7 +55,7 @@ export const BROKER_BLOCKS: Blocks = {
       ['for one record', 'bytes on the wire', 'with Kafka', 'ms of CPU time', 'with Kafka'],
       ['with', 'without'].flatMap(session => PARTITIONS.map(count => row(count, session))),
     )
-    return `${commands('quiet', 'upkeep')}\n\n${costs}`
+    return `${command(quiet)}\n\n${costs}`
   },
 
   upkeep({ upkeep }) {
@@ -67,7 +65,7 @@ export const BROKER_BLOCKS: Blocks = {
         rough(detailOf(upkeep.of(workload, `${count} partitions`), detail)),
       ),
     ]
-    return table(
+    const costs = table(
       ['partitions', ...PARTITIONS],
       [
         row('GETs to merge a batch', 'merge', trickle.MERGE_GETS),
@@ -78,18 +76,21 @@ export const BROKER_BLOCKS: Blocks = {
         row('dollars a month, if all topics are compacted', 'compact', trickle.DOLLARS),
       ],
     )
+    return `${command(upkeep)}\n\n${costs}`
   },
 
-  storm: ({ quiet }) =>
-    table(
+  storm({ storm }) {
+    const bursts = table(
       ['TLS clients at once', 'failed', 'elections', 'longest stall, ms', 'whole burst, ms'],
       [400, 2000].map(clients => [
         clients,
         ...[FAILED, ELECTIONS, STALL_MS, BURST_MS].map(detail =>
-          rough(detailOf(quiet.of('storm', `${clients} clients`), detail)),
+          rough(detailOf(storm.of('storm', `${clients} clients`), detail)),
         ),
       ]),
-    ),
+    )
+    return `${command(storm)}\n\n${bursts}`
+  },
 
   kfake({ kfake }) {
     const row = (name: string, workload: string, ending: string): string[] => [
@@ -104,7 +105,7 @@ export const BROKER_BLOCKS: Blocks = {
         row('a test with 100 awaited sends, on a warm broker', 'sends', 'a warm broker'),
       ],
     )
-    return `${commands('kfake')}\n\n${times}`
+    return `${command(kfake)}\n\n${times}`
   },
 
   features({ features }) {
@@ -123,7 +124,7 @@ export const BROKER_BLOCKS: Blocks = {
     )
     const restore = features.of('restore')
     const megabytes = rough(detailOf(restore, 'MB of records'), 'MB')
-    const [p50, p99] = latencies(features.of('fast-latency', 'directory'))
+    const [p50, p99] = latenciesOf(features.of('fast-latency', 'directory'))
     const withTls = (load: string): string[] => [
       `${load} throughput with TLS, relative to plaintext`,
       rough(detailOf(features.of('tls', `${load}*`), 'of that rate')),
@@ -143,6 +144,6 @@ export const BROKER_BLOCKS: Blocks = {
         ...['produce', 'consume'].map(withTls),
       ],
     )
-    return [commands('features'), compared, own].join('\n\n')
+    return [command(features), compared, own].join('\n\n')
   },
 }

@@ -1,7 +1,7 @@
 /** The Markdown of figures. */
 import { numberText } from '../harness/report.ts'
-import type { AllResults, Kept } from './results.ts'
-import { RUNS, type RunName } from './runs.ts'
+import type { AllResults, Kept, RunResults } from './results.ts'
+import { RUNS } from './runs.ts'
 
 /** By name: the text between a page's markers. */
 export type Blocks = Readonly<Record<string, (results: AllResults) => string>>
@@ -19,9 +19,9 @@ export function table(head: readonly Cell[], rows: readonly (readonly Cell[])[])
     .join('\n')
 }
 
-export function commands(...runs: RunName[]): string {
-  const lines = runs.map(run => `npm run bench -- ${RUNS[run]}`)
-  return ['<!-- not run: it takes minutes -->', '```sh', ...lines, '```'].join('\n')
+export function command({ head: { run, version } }: RunResults): string {
+  const lines = ['```sh', `npm run bench -- ${RUNS[run]}`, '```'].join('\n')
+  return `This command measured version ${version}:\n\n<!-- not run: it takes minutes -->\n${lines}`
 }
 
 /** Two digits, for figures that vary by more than the third. */
@@ -29,10 +29,9 @@ export function rough(value: number, unit = ''): string {
   return `${numberText(Number(value.toPrecision(2)))} ${unit}`.trimEnd()
 }
 
-/** Bold where the peer is faster. Such a ratio is never rounded up to 1. */
-export function ratio(value: number | undefined): string {
-  if (value === undefined) throw new Error('a case has no ratio')
-  return value < 1 ? `**${rough(Math.min(value, 0.99))}**` : rough(value)
+/** p50 and p99, in milliseconds. */
+export function latenciesOf({ p50Us = Number.NaN, p99Us = Number.NaN }: Kept): string[] {
+  return [p50Us, p99Us].map(us => rough(us / 1000))
 }
 
 /** The duration of a case whose round is a single operation. */

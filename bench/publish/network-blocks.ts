@@ -1,6 +1,6 @@
 /** The figures of the suite `network`. */
 import { ETCD } from '../store/peers/peers.ts'
-import { type Blocks, commands, rough, table } from './markdown.ts'
+import { type Blocks, command, rough, table } from './markdown.ts'
 import { detailOf } from './results.ts'
 
 export const NETWORK_BLOCKS: Blocks = {
@@ -38,6 +38,6 @@ export const NETWORK_BLOCKS: Blocks = {
       ['every 50th of 640 uploads is slow', 'new connections, under a steady load', ...own('slow-bucket', 'connections, steady')],
       ['the same', 'new connections, with bursts of 16', ...own('slow-bucket', 'connections, bursts')],
     ])
-    return [commands('network'), calls, faults].join('\n\n')
+    return [command(network), calls, faults].join('\n\n')
   },
 }

@@ -1,4 +1,5 @@
 /** Writes the figures into the pages, each block between the markers that have its name. */
+import { APPEND_BLOCKS } from './append-blocks.ts'
 import { BROKER_BLOCKS } from './broker-blocks.ts'
 import type { Blocks } from './markdown.ts'
 import { NETWORK_BLOCKS } from './network-blocks.ts'
@@ -9,15 +10,14 @@ export const PAGES = ['README.md', 'docs/run/benchmarks.md', 'docs/run/sizing.md
 const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
 
 export const BLOCKS: Blocks = {
+  ...APPEND_BLOCKS,
   ...STORE_BLOCKS,
   ...BROKER_BLOCKS,
   ...NETWORK_BLOCKS,
   'set-up'(results) {
     const heads = Object.values(results).map(({ head }) => head)
-    const peers = Object.entries(Object.assign({}, ...heads.map(({ peers }) => peers)))
-    const versions = peers.map(peer => peer.join(' ')).join(', ')
-    const [{ version, machine }] = heads
-    return `Unless a table names another version, its figures are for version ${version}, on ${machine}. The other programs are ${versions}.`
+    const peers = heads.flatMap(({ peers }) => Object.entries(peers).map(peer => peer.join(' ')))
+    return `All figures are from ${heads[0].machine}. The other programs are ${[...new Set(peers)].join(', ')}.`
   },
 }
 

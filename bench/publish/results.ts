@@ -2,10 +2,11 @@
  * The measurements behind the manual's figures. Their file has a JSON object on each line: for
  * each run its set-up, and then its figures.
  */
-import { type Figure, LIMIT, WAYMARK } from '../harness/measure.ts'
+import { CPU_US } from '../harness/counts.ts'
+import { type Figure, LIMIT, RATE, WAYMARK } from '../harness/measure.ts'
 import { machineText, type SetUp } from '../harness/report.ts'
 import { endsLike } from '../harness/suite.ts'
-import { RUN_NAMES, type RunName, STANDALONE_RUNS } from './runs.ts'
+import { RUN_NAMES, type RunName } from './runs.ts'
 
 export const RESULTS_FILE = 'bench/publish/results.ndjson'
 // biome-ignore format: a list
@@ -14,7 +15,8 @@ const FIELDS = [
   'p99Us', 'details',
 ] as const
 
-export type Kept = Pick<Figure, (typeof FIELDS)[number]>
+/** Of `byRound`, only the rate and the CPU time are kept. */
+export type Kept = Pick<Figure, (typeof FIELDS)[number] | 'byRound'>
 
 interface Head {
   readonly run: RunName
@@ -63,6 +65,10 @@ export function detailOf({ workload, variant, details }: Kept, name: string): nu
   return value
 }
 
+export function cpuUs(figure: Kept): number {
+  return detailOf(figure, CPU_US)
+}
+
 export type AllResults = Readonly<Record<RunName, RunResults>>
 
 export class Results {
@@ -86,25 +92,27 @@ export class Results {
       ...{ run, version: setUp.version, machine: machineText(setUp) },
       peers: Object.fromEntries(peers.map(({ name, version }) => [name, version])),
     }
-    const kept = figures.map(one => Object.fromEntries(FIELDS.map(name => [name, one[name]])))
+    const kept = figures.map(one => ({
+      ...Object.fromEntries(FIELDS.map(name => [name, one[name]])),
+      byRound: { [RATE]: one.byRound?.[RATE], [CPU_US]: one.byRound?.[CPU_US] },
+    }))
     this.#runs.set(run, new RunResults(head, JSON.parse(JSON.stringify(kept, rounded))))
   }
 
-  /** @throws Error for a missing run, or if runs that are not standalone differ in their origin */
+  /**
+   * The runs may be of several versions, because the manual names that of each.
+   * @throws Error for a missing run, or for runs of several machines
+   */
   all(): AllResults {
-    const originOf = (run: RunName): string => {
-      const head = this.#runs.get(run)?.head
-      return head === undefined ? 'not measured' : `${head.version} on ${head.machine}`
-    }
-    const origins = new Set(RUN_NAMES.map(originOf))
-    const shared = RUN_NAMES.filter(run => !STANDALONE_RUNS.includes(run)).map(originOf)
-    if (new Set(shared).size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
+    const machineOf = (run: RunName): string => this.#runs.get(run)?.head.machine ?? 'not measured'
+    const machines = new Set(RUN_NAMES.map(machineOf))
+    if (machines.size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
       return Object.fromEntries(this.#runs) as AllResults
     }
-    const lines = [...origins].map(
-      origin => `${RUN_NAMES.filter(run => originOf(run) === origin).join()}: ${origin}`,
+    const lines = [...machines].map(
+      machine => `${RUN_NAMES.filter(run => machineOf(run) === machine).join()}: ${machine}`,
     )
-    throw new Error(`all runs must be of one version and machine:\n${lines.join('\n')}`)
+    throw new Error(`all runs must be of one machine and Node version:\n${lines.join('\n')}`)
   }
 
   toString(): string {

@@ -1,5 +1,6 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
+  append: 'append --only append,fetch,leaderless',
   scale:
     'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +
     '--svg docs/run/lookups.svg',
@@ -15,16 +16,14 @@ export const RUNS = {
     'broker --rounds 3 --only produce,produce-small,consume,backlog,small-backlog,latency ' +
     "--cases 'directory,it comes,cache,levelled,second*S3'",
   features: 'broker --rounds 1 --only start,killed,restore,fast-latency,compaction,tls',
-  quiet: 'size --only follow,storm',
+  quiet: 'size --only follow',
+  storm: 'size --only storm',
   upkeep: 'size --only merge,compact',
   kfake: 'peers --rounds 3 --only start,sends',
   network: 'network --rounds 1 --directory /dev/shm',
 } as const
 
 export type RunName = keyof typeof RUNS
-
-/** These runs can be published alone, because their tables name their own version and machine. */
-export const STANDALONE_RUNS: readonly RunName[] = ['sustained']
 
 export const RUN_NAMES = Object.keys(RUNS) as RunName[]
 

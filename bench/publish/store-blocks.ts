@@ -1,11 +1,11 @@
 /** The store's figures in the manual. */
 import { countText } from '../../src/main/base/units.ts'
-import { CPU_US } from '../harness/counts.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
-import { type Blocks, commands, msOf, peerName, ratio, rough, table } from './markdown.ts'
-import { type AllResults, detailOf, type Kept, type RunResults } from './results.ts'
+import { type Blocks, command, msOf, peerName, rough, table } from './markdown.ts'
+import { rateRatio } from './ratios.ts'
+import { type AllResults, cpuUs, detailOf, type Kept, type RunResults } from './results.ts'
 
 const MILLIONS = [0.3, 1, 6, 30]
 const PLACES = ['on one node', 'on the leader', 'on a follower']
@@ -13,13 +13,12 @@ const BESIDE_BEST = ['Waymark', 'best peer', "peer's rate", 'ratio']
 const STALL = 'longest stop of the event loop, ms'
 const BYTES = 'bytes an extent'
 
-const cpuUs = (figure: Kept): number => detailOf(figure, CPU_US)
 const sized = (millions: number, call = ''): string => `${call}, ${millions} million extents`
 
 /** A row that sets Waymark's rate beside that of the fastest peer. */
 function besideBest(run: RunResults, name: string, workload: string, call: string, state = '') {
   const [own, peer] = [run.of(workload, call + state), run.ofPeers(workload, state)]
-  return [name, own.median, peerName(peer.store), peer.median, ratio(own.ratio)]
+  return [name, own.median, peerName(peer.store), peer.median, rateRatio(own, peer)]
 }
 
 function commitsOf({ store }: AllResults, callers: number, name: string, way = ''): Kept {
@@ -96,7 +95,7 @@ const timesOf = (figure: Kept): number[] =>
 export const STORE_BLOCKS: Blocks = {
   headlines,
 
-  'store command': () => commands('store'),
+  'store command': ({ store }) => command(store),
 
   reads: ({ store }) =>
     table(
@@ -148,16 +147,14 @@ export const STORE_BLOCKS: Blocks = {
         besideBest(sustained, 'objects of 200 extents, with retention', 'steady-state', ''),
       ],
     )
-    const { version, machine } = sustained.head
-    const origin = `These figures are for version ${version}, on ${machine}.`
-    return `${commands('sustained')}\n\n${rates}\n\n${origin}`
+    return `${command(sustained)}\n\n${rates}`
   },
 
   etcd({ store }) {
     const row = (name: string, workload: string, call: string, theirs: string) => {
-      const own = store.of(workload, `${call}, 1024 in flight`).median
-      const peer = store.of(workload, `${theirs}, 1024 in flight`, ETCD).median
-      return [name, own, peer, ratio(own / peer)]
+      const own = store.of(workload, `${call}, 1024 in flight`)
+      const peer = store.of(workload, `${theirs}, 1024 in flight`, ETCD)
+      return [name, own.median, peer.median, rateRatio(own, peer)]
     }
     const rates = table(
       ['calls per second, with 1024 callers', 'Waymark', 'etcd', 'ratio'],
@@ -188,10 +185,10 @@ export const STORE_BLOCKS: Blocks = {
       ],
     )
     const lmdb = rough(cpuUs(cluster.of('linearizable', '', LMDB)), 'µs')
-    return `${commands('cluster')}\n\n${times}\n\nIn the same run, lmdb takes ${lmdb} on one node.`
+    return `${command(cluster)}\n\n${times}\n\nIn the same run, lmdb takes ${lmdb} on one node.`
   },
 
-  'scale command': () => commands('scale'),
+  'scale command': ({ scale }) => command(scale),
   lookups: results =>
     ['uniform', 'sequential'].map(workload => lookupsBySize(results, workload)).join('\n\n'),
 
@@ -217,10 +214,12 @@ export const STORE_BLOCKS: Blocks = {
     )
     const walks = table(
       ['cached extents per second of CPU time', 'ratio to a scan in lmdb'],
-      ['listExtents', 'getCompactionInfo'].map(call => [
-        `\`${call}\``,
-        ratio(scale.of('walks', `${call}*`).ratio),
-      ]),
+      Object.entries({ listExtents: 'a page', getCompactionInfo: 'a whole partition' }).map(
+        ([call, reach]) => [
+          `\`${call}\``,
+          rateRatio(scale.of('walks', `${call}, ${reach}`), scale.ofPeers('walks', reach)),
+        ],
+      ),
     )
     return `${sizes}\n\n${walks}`
   },
@@ -238,7 +237,7 @@ export const STORE_BLOCKS: Blocks = {
         ['round trips in the first 20 commits with an empty cache', count('empty-cache')],
       ],
     )
-    return `${commands('cold')}\n\n${counts}`
+    return `${command(cold)}\n\n${counts}`
   },
 
   'thread times'(results) {

@@ -1,14 +1,18 @@
 /**
- * Goal: the manual's figures are the recorded measurements, and all are of one version and machine.
+ * Goal: the manual's figures are the recorded measurements, all of one machine, with versions.
  * Method: writes the figures into the pages again, and gives the writer faulty records.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ratio } from '../../../bench/publish/markdown.ts'
+import { CPU_US } from '../../../bench/harness/counts.ts'
+import { type Case, measure } from '../../../bench/harness/measure.ts'
+import type { SetUp } from '../../../bench/harness/report.ts'
 import { BLOCKS, PAGES, withFigures } from '../../../bench/publish/pages.ts'
-import { RESULTS_FILE, Results } from '../../../bench/publish/results.ts'
+import { cpuRatio, rateRatio, ratioCell } from '../../../bench/publish/ratios.ts'
+import { type Kept, RESULTS_FILE, Results } from '../../../bench/publish/results.ts'
+import { RUN_NAMES, RUNS } from '../../../bench/publish/runs.ts'
 import { ROOT } from '../../main/cli/shell.ts'
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
@@ -25,16 +29,20 @@ test('the pages show the recorded figures, each block once', () => {
   assert.equal(new Results(recorded).toString(), recorded)
 })
 
-test('no page is written from runs of two versions, or without a run', () => {
-  const mixed = recorded.replace(/("run":"cold","version":)"[^"]*"/, '$1"0.0.1"')
-  assert.throws(() => new Results(mixed).all(), /one version and machine:[\s\S]*\ncold: 0\.0\.1 on/)
+test('no page is written from runs of two machines, or without a run', () => {
+  const mixed = recorded.replace(/("run":"cold",.*"machine":)"[^"]*"/, '$1"an abacus"')
+  assert.throws(() => new Results(mixed).all(), /one machine .*:[\s\S]*\ncold: an abacus/)
   assert.throws(() => new Results('').all(), /scale,sustained,store,.*: not measured/)
 })
 
-test('a standalone run may be of another version, which its table names', () => {
-  const mixed = recorded.replace(/("run":"sustained","version":)"[^"]*"/, '$1"0.0.1"')
-  const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
-  assert.equal(page.split('for version 0.0.1, on').length, 2)
+test('the page names the version of each run', () => {
+  // The figures of the run `tables` are sizes of formats, on another page.
+  for (const run of RUN_NAMES.filter(name => name !== 'tables')) {
+    const mixed = recorded.replace(new RegExp(`("run":"${run}","version":)"[^"]*"`), '$1"0.0.1"')
+    const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
+    const [, after, ...more] = page.split('measured version 0.0.1:')
+    assert.deepEqual([/npm run bench -- (.*)/.exec(after)?.[1], more], [RUNS[run], []])
+  }
 })
 
 test('a missing peer and an unknown marker are named', () => {
@@ -45,6 +53,37 @@ test('a missing peer and an unknown marker are named', () => {
   assert.throws(() => withFigures(page, results), /no figures named 'tea'/)
 })
 
-test('a ratio is bold where the peer is faster, however slightly', () => {
-  assert.deepEqual([0.5, 0.999, 1, 12.3].map(ratio), ['**0.5**', '**0.99**', '1', '12'])
+test('a ratio is level if its range includes 1, and bold if the peer wins each round', () => {
+  const cells: [number[], string][] = [
+    [[4.4, 3.5, 12.3], '4.4 (3.5 to 12)'],
+    [[0.7, 0.999, 0.83], '**0.83** (0.7 to 0.99)'],
+    [[1.002, 1.04, 1.3], '1.04 (1.01 to 1.3)'],
+    [[0.9, 0.97, 1.1], 'level (0.9 to 1.1)'],
+    [[0.99, 2, 3], 'level (0.99 to 3)'],
+    [[0.5, 1], 'level (0.5 to 1)'],
+    [[0.97], 'level (0.97)'],
+    [[0.5], '**0.5**'],
+    [[12.3], '12'],
+  ]
+  for (const [ratios, cell] of cells) assert.equal(ratioCell(ratios), cell)
+})
+
+test('a recorded ratio compares the cases round by round', async () => {
+  const caseOf = (store: string, ms: number[], us: number[]): Case => ({
+    ...{ workload: 'w', variant: 'v', unit: 'calls', store },
+    run: (_, i) => ({ operations: 10, elapsedMs: ms[i], details: { [CPU_US]: us[i] } }),
+  })
+  const cases = [
+    caseOf('waymark', [1, 10, 100], [2, 4, 8]),
+    caseOf('peer', [2, 40, 300], [1, 5, 4]),
+  ]
+  const results = new Results('')
+  const setUp = { stores: [], cores: 1 } as unknown as SetUp
+  results.set('append', { setUp, figures: await measure('t', 3, cases) })
+  const [, own, peer] = results
+    .toString()
+    .split('\n', 3)
+    .map((line): Kept => JSON.parse(line))
+  assert.equal(rateRatio(own, peer), '3 (2 to 4)')
+  assert.equal(cpuRatio(own, peer), 'level (0.5 to 1.3)')
 })

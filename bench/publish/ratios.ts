@@ -1,0 +1,50 @@
+/** The published ratios. Above 1 Waymark is faster, and below 1 the peer. */
+import { CPU_US } from '../harness/counts.ts'
+import { RATE } from '../harness/measure.ts'
+import { median } from '../harness/statistics.ts'
+import { rough } from './markdown.ts'
+import type { Kept } from './results.ts'
+
+/** A ratio without a range is level if it is this close to 1. */
+const NOISE = 0.1
+
+/** Waymark's rate divided by the peer's. */
+export function rateRatio(own: Kept, peer: Kept): string {
+  if (own.byRound !== undefined) return ratioCell(ratiosOf(own, peer, RATE))
+  // Records from before version 0.9.0 have only medians.
+  const isBest = own.bestPeer === `${peer.store}, ${peer.variant}`
+  return ratioCell([(isBest && own.ratio) || own.median / peer.median])
+}
+
+/** The peer's CPU time for a call divided by Waymark's. */
+export function cpuRatio(own: Kept, peer: Kept): string {
+  return ratioCell(ratiosOf(peer, own, CPU_US))
+}
+
+/**
+ * The median of the rounds' ratios with their range. It is bold if the peer is faster in all
+ * rounds, and replaced by the word "level" if the range includes 1.
+ */
+export function ratioCell(ratios: readonly number[]): string {
+  const [least, middle, most] = [Math.min(...ratios), median(ratios), Math.max(...ratios)]
+  const text = middle < 1 ? `**${digitsOf(middle)}**` : digitsOf(middle)
+  if (ratios.length === 1)
+    return Math.abs(middle - 1) < NOISE ? `level (${digitsOf(middle)})` : text
+  const range = `(${digitsOf(least)} to ${digitsOf(most)})`
+  return least <= 1 && most >= 1 ? `level ${range}` : `${text} ${range}`
+}
+
+/** No ratio is rounded to 1, so that a reader sees on which side it is. */
+function digitsOf(ratio: number): string {
+  if (ratio === 1 || rough(ratio) !== '1') return rough(ratio)
+  return ratio < 1 ? '0.99' : Math.max(ratio, 1.01).toFixed(2)
+}
+
+/** @throws Error unless both cases have that value for the same rounds */
+function ratiosOf(first: Kept, second: Kept, name: string): number[] {
+  const [values = [], others = []] = [first.byRound?.[name], second.byRound?.[name]]
+  if (values.length === 0 || values.length !== others.length) {
+    throw new Error(`the case '${first.variant}' of ${first.workload} has no ratio of '${name}'`)
+  }
+  return values.map((value, round) => value / others[round])
+}
