@@ -8,6 +8,7 @@ import { RowBatchReader } from '../../../src/codec/row-batch.ts'
 import { type FetchRequest, Metastore, ReadReplica } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { ReadsHere } from '../../../src/main/shard/reads-here.ts'
+import { BlockCacheReader } from '../../../src/shared/tables/block-cache.ts'
 import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { Actor, openStore, TP } from '../threads/actor.ts'
@@ -125,6 +126,21 @@ test('cold partitions are fetched concurrently, for a fetch and for an append', 
   ])
   const next = partitions.slice(0, 3).map(topicPartition => ({ ...by(4000, 0, 1), topicPartition }))
   assert.deepEqual(await cold(store => append(store, ...next)), [5000, 5000, 5000])
+})
+
+test('a fetch of many extents in cached tables copies no block', async t => {
+  await using source = await openStore()
+  const partitions = Array.from({ length: 12 }, (_, i) => partitionOf(i))
+  const batches = partitions.map(topicPartition => ({ topicPartition }))
+  for (let i = 0; i < 10; i++) await append(source.store, ...batches)
+  await source.store.flush()
+  await source.store.close()
+  await using store = await Metastore.open({ ...source.options, readPath: 'caller' })
+  const blocks = t.mock.method(BlockCacheReader.prototype, 'get').mock
+  const plans = await store.planFetch(partitions.map(tp => at(0, tp)))
+  assert.deepEqual(basesOf(plans), new Array(12).fill([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]))
+  const isCopy = blocks.calls.map(({ result }) => result?.bytes.buffer instanceof ArrayBuffer)
+  assert.deepEqual([isCopy.length >= 120, isCopy.includes(true)], [true, false])
 })
 
 for (const readPath of ['auto', 'worker'] as const) {
