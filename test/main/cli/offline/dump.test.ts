@@ -86,9 +86,9 @@ test('a wrong dump is refused with its line and field, and leaves nothing', asyn
       Array(7).fill('$1').join(),
       /line 3: shard is 0, but .* of the 7/,
     ],
-    ['AP8=', 'A?8=', /line 9: record.value must be/],
-    ['"end"}', '"en', /line 10: this is not JSON/],
-    ['\n{"type":"end"}', '', /breaks off after line 9/],
+    ['AP8=', 'A?8=', /line 10: record.value must be/],
+    ['"end"}', '"en', /line 12: this is not JSON/],
+    ['\n{"type":"end"}', '', /breaks off after line 11/],
   ]
   for (const [from, to, message] of wrong) {
     const lines = GOLDEN.join('\n').replace(from, to).split('\n')
