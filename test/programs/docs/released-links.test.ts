@@ -41,7 +41,7 @@ const NAMED: Record<string, readonly string[]> = {
   'run/deploy.md': [],
   'run/metrics.md': [],
   'run/restore.md': [],
-  'run/sizing.md': [],
+  'run/sizing.md': ['measure-your-machine', 'add-network-latency', 'read-the-bottleneck'],
   'run/upgrade-older.md': [],
   'run/upgrade.md': ['from-010'],
   'store/calls.md': [],
