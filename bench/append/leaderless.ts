@@ -16,6 +16,8 @@ export const LEAST_SHARE = "the slowest node's share"
 export const SHARED = 'append to the same partitions'
 export const APART = 'addObjects to separate partitions'
 const CALLERS_A_NODE = 4
+/** V8 needs thousands of commits on each node to optimize their code. */
+const WARM_UP_ROUNDS = 5
 /** A leader that waits for a core must keep its shards. */
 const ELECTION_TIMEOUT_MS = 4000
 
@@ -37,7 +39,10 @@ export async function runLeaderless(run: Run, roundMs: number): Promise<void> {
   }
   const caseOf = (variant: string): Case => ({
     ...{ workload: 'leaderless', variant, unit: 'commits' },
-    prepare: number => number === 0 && round(variant === SHARED),
+    async prepare(number) {
+      const warmUps = number === 0 && !run.isSmall ? WARM_UP_ROUNDS : 0
+      for (let i = 0; i < warmUps; i++) await round(variant === SHARED)
+    },
     run: () => round(variant === SHARED),
   })
   const targets = [
