@@ -1,5 +1,6 @@
 /** The store's figures in the manual. */
 import { countText } from '../../src/main/base/units.ts'
+import { POSTGRES } from '../append/postgres.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
@@ -49,33 +50,40 @@ function lookupsBySize({ scale }: AllResults, workload: string): string {
 
 /** The README's table. Each of its numbers is also in one of the others. */
 function headlines(results: AllResults): string {
-  const { scale, cluster } = results
+  const { append, scale } = results
+  const besidePostgres = (name: string, workload: string, variant: string): string[] => [
+    `CPU time of ${name}, 64 callers`,
+    rough(cpuUs(append.of(workload, variant)), 'µs'),
+    `${POSTGRES}: ${rough(cpuUs(append.of(workload, variant, POSTGRES)), 'µs')}`,
+  ]
   const lookup = (millions: number, extents: string): string[] => [
-    `CPU time of a random synchronous lookup among ${extents} extents, one node`,
+    `CPU time of a random synchronous lookup among ${extents} extents`,
     rough(cpuUs(scale.of('uniform', sized(millions, LOOKUPS.sync))), 'µs'),
     `lmdb: ${rough(cpuUs(scale.of('uniform', sized(millions), LMDB)), 'µs')}`,
-  ]
-  const lmdbUs = cpuUs(cluster.of('linearizable', '', LMDB))
-  const replicated = (how: string, workload: string, ending: string): string[] => [
-    `CPU time of a lookup among 32 000 extents, 64 callers, on the leader of three nodes, ${how}`,
-    rough(cpuUs(cluster.of(workload, `${ending}, on the leader`)), 'µs'),
-    `lmdb on one node: ${rough(lmdbUs, 'µs')}`,
   ]
   const bytes = (store?: string): string =>
     rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES))
   return table(
-    ['case', 'Waymark', 'peer'],
+    ['on one node', 'Waymark', 'peer'],
     [
+      besidePostgres(
+        'a durable append of 50 batches with producers',
+        'append',
+        '50 batches with producers',
+      ),
+      besidePostgres(
+        'a fetch of the newest extents of ten partitions',
+        'fetch',
+        'the newest extents',
+      ),
       lookup(0.3, '0.3 million'),
       lookup(30, '30 million'),
-      replicated('linearizable', 'linearizable', '64 callers'),
-      replicated('with read leases', 'leases', '64 callers, readLeases'),
       [
-        'durable commits of ten extents per second, 256 callers, one node',
+        'durable commits of ten extents per second, 256 callers',
         rough(commitsOf(results, 256, WAYMARK).median),
         `RocksDB: ${rough(commitsOf(results, 256, ROCKSDB).median)}`,
       ],
-      ['bytes for an extent among 30 million, one node', bytes(), `RocksDB: ${bytes(ROCKSDB)}`],
+      ['bytes for an extent among 30 million', bytes(), `RocksDB: ${bytes(ROCKSDB)}`],
     ],
   )
 }
