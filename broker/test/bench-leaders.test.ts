@@ -2,6 +2,7 @@
  * Goal: the bench begins to load a cluster only when no shard is about to move. Its generators do
  * not follow a leader, so a move would end them with NOT_LEADER_OR_FOLLOWER.
  * Method: each broker leads a shard, but not its own, as after three random elections.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the command `waymark-broker` serves clients, keeps their data, and ends with the right code.
  * Method: the compiled program as a process, with real config files, and kafkajs as the client.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, type StdioOptions, spawn } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
  * Goal: the benchmark program explains itself, names a wrong option, and takes the commands of the
  * manual and of earlier releases. Method: its help, and the parser alone.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

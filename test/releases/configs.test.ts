@@ -2,6 +2,7 @@
  * Goal: a node whose config served safely with an earlier release opens with a warning, and fails
  * `--check`. One that could reach no majority does not open.
  * Method: nodes on loopback with flawed certificates, or with flawed hosts that nobody dials.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

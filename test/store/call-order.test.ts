@@ -1,6 +1,7 @@
 /**
  * Goal: calls to one shard take effect in their order, awaited or not, wherever they are made.
  * Method: the same cases for each of callers.ts. log-reads.test.ts does so with random histories.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

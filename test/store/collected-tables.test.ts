@@ -2,6 +2,7 @@
  * Goal: a reader whose table was rightly collected gets a retryable error; a table that the
  * committed manifest names and that is missing is CORRUPTION.
  * Method: a read that is held at the bucket, and a read replica that has lost its lease.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

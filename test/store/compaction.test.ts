@@ -3,6 +3,7 @@
  * failed compaction makes no edit, and its uploads are collected. While compactions cannot go on,
  * writes slow down, then are refused, and go on afterwards.
  * Method: stores with small memtables over a bucket that refuses the puts that the test names.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { statSync } from 'node:fs'

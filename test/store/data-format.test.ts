@@ -2,6 +2,7 @@
  * Goal: `dataFormatMax` holds a cluster on an older data format, for as long as one member or read
  * replica has it. test/releases/held-format.test.ts lets an older release open such a cluster.
  * Method: the format before the newest one, and the versions of the tables in the bucket.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

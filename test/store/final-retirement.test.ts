@@ -2,6 +2,7 @@
  * Goal: a retirement is either cancelled or becomes final, never both, and not early. Until then it
  * holds back only what its cluster needs, and collectGarbage() says so.
  * Method: a source and its copies over a bucket that holds calls, and has a clock of its own.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

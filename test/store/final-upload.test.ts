@@ -3,6 +3,7 @@
  * says so.
  * Method: stores whose timers never fire are closed, or end abruptly. A copy of the bucket is
  * restored.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

@@ -2,6 +2,7 @@
  * Goal: large writes of records arrive whole, although their memory is used again and the worker
  * sends no rows back; and the log is not read for them.
  * Method: many at once, of sizes around the limits, beside a watch; then a restart from the log.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * clusters say so. One that had stopped stays retired.
  * Method: a source and its restored copy over one bucket. The tests of what a retirement deletes
  * are in retired.test.ts.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { cp } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * truncates and replaces, and while flushes, compactions and a small cache move the rows.
  * Method: one writer, which notes each state of a log before it asks for it; beside each write,
  * rounds of single lookups and batches.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

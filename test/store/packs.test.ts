@@ -1,6 +1,7 @@
 /**
  * Goal: a store writes packs, compact() converts old tables once, and object ids never repeat.
  * Method: the extents of the suite `scale` in a real store, whose bytes and ids are compared.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

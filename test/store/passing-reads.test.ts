@@ -3,6 +3,7 @@
  * on the calling thread and on the worker, on attached threads, and on each node of a cluster. By
  * default only lookups may pass, and the other reads still wait for all earlier writes.
  * Method: the leader's commits are kept from becoming visible, as by a sync that does not end.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: consecutive calls of setStartOffset() share a write, from every kind of caller, and keep
  * their own errors and their order. Method: counts the bytes that they log.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * their requests, and make none in vain.
  * Method: single nodes that ship nothing by themselves, over a bucket that notes and fails calls.
  * cluster/ship-tail.test.ts has several nodes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * is released.
  * Method: copies a map with every snapshot, and compares every kind of read with the copy: on the
  * calling thread and on the worker, from memtables and from tables.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * are deleted by now may be missing. They never show a value that was overwritten or deleted.
  * Method: random puts, deletes, flushes, compactions and tails of a real store, beside the state
  * after each write. Every write also numbers itself in a record that is not transient.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: flushes and tails leave out the transient records that are deleted, and no others; nobody
  * who was promised a record misses it, and nobody sees an older value of one.
  * Method: one node whose memtable freezes when the test fills it; the bucket's bytes are counted.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: a broker that only believes that it leads changes nothing, and sends no consumer back.
  * Method: the leader is cut off from the others, and has an election timeout that outlasts the test.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

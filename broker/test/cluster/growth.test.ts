@@ -2,6 +2,7 @@
  * Goal: a single broker becomes three with one restart. It keeps its id, its log-acknowledged
  * records and its open transactions, and producers get no error while the others join.
  * Method: real brokers, and requests that are not repeated.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

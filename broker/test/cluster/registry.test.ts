@@ -1,4 +1,7 @@
-/** The parts of a cluster that one metastore can show: change rows, shipments, ids and terms. */
+/**
+ * The parts of a cluster that one metastore can show: change rows, shipments, ids and terms.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metastore, MetastoreError, type Partition, type PartitionRecords } from 'waymark'

@@ -1,6 +1,7 @@
 /**
  * Goal: any broker of a cluster gives right answers, at once after another has changed a topic.
  * Method: one cluster; requests go to chosen brokers, sooner than their copies follow by themselves.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

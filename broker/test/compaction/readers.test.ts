@@ -1,6 +1,7 @@
 /**
  * Goal: producers, lookups, restores and read replicas work on a compacted log as on any other.
  * Method: each asks about records that compaction has removed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: every broker answers OffsetFetch as the group's coordinator does. */
+/**
+ * Goal: every broker answers OffsetFetch as the group's coordinator does.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { RecordStore } from '../../../src/main/api/record-store.ts'

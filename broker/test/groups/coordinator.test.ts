@@ -1,4 +1,7 @@
-/** The coordinator over a metastore in memory. */
+/**
+ * The coordinator over a metastore in memory.
+ * @slow
+ */
 
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

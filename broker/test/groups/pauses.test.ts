@@ -1,6 +1,7 @@
 /**
  * Goal: wide work on a group takes several turns, and all that changes in a pause is respected.
  * Method: the clock says that each step takes a whole turn, and the test acts between two turns.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a backlog of lone messages takes few round trips to the bucket, also through the AWS SDK.
  * Reads are limited by their bytes, and leave room for uploads and for consumers that wait.
  * Method: a bucket that answers all its gets together, when no further one can come.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * no record, and they leave nothing behind.
  * Method: real brokers with real threads, which the test finds by watching the pool's tasks.
  * WAYMARK_BROKER_RUNS=100 terminates a hundred threads.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

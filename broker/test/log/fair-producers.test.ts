@@ -1,6 +1,7 @@
 /**
  * Goal: a small producer passes a greedy one of its partition, whose guarantees stay.
  * Method: the bucket holds its uploads until both have sent. Offsets then tell who came first.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: no write of a partition's leader reaches the store in another term, or out of order.
  * Method: logs that believe in a term which the shard does not have, as those of a deposed leader
  * do. Each write is otherwise valid, so only its fence refuses it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

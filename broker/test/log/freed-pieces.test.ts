@@ -2,6 +2,7 @@
  * Goal: what was read from the bucket is freed when it leaves the cache, and never while a fetch or
  * an answer needs it.
  * Method: large extents and a cache for only one of them. Freed memory is overwritten.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

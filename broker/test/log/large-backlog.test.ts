@@ -2,6 +2,7 @@
  * Goal: each byte of a backlog of large batches is read once, checked once, and not copied. Only
  * the first fetches wait for a check, and damage is noticed all the same.
  * Method: a consumer that takes one batch at a time, and lets the broker finish between fetches.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: what a producer is told is true. A batch is either committed at the offset of the answer,
  * or refused, definitely only if it is in no object; and a partition goes on after every kind of failure.
  * Method: logs over a metastore in memory, whose bucket fails and whose calls are replaced.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: the main thread walks through no more records in a step than its limit allows, whatever a
  * batch decodes to and whoever asks for it. The thread for long work gives the same results.
  * Method: real brokers. The test counts the bytes that the main thread checks or searches.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'

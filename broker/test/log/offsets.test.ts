@@ -2,6 +2,7 @@
  * Goal: a consumer begins where it asks to begin, and learns truly whether its log is that of this
  * broker.
  * Method: ListOffsets and OffsetForLeaderEpoch over a log that was written under several epochs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: each batch of an idempotent producer is in the log once, and in the order of its sequences,
  * also when it is sent again to a broker that has just started.
  * Method: every case that checkSequence() knows, through logs over a metastore in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: the broker stores only batches that consumers can read and that their topic allows, and the
  * true times of records decide about lookups and retention.
  * Method: Produce with right and wrong batches of every codec, over a metastore in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a batch behind a refused one neither overtakes it, nor ends its producer's epoch,
  * nor waits for it after the producer has given it up.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

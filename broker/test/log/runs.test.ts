@@ -2,6 +2,7 @@
  * Goal: the bucket knows an object before it is committed, at little cost; and a batch that a
  * restore may adopt gets no error that says that it is not written.
  * Method: logs over a metastore in memory, whose calls are counted, held and failed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a wide fetch pauses, and its answer is right whatever happens meanwhile.
  * Method: the handler over a metastore in memory. Each walk pauses as soon as it may.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: thousands of batches are checked, woken, committed and refused over several turns of the
  * event loop, and keep their order and their shared limits across the pauses.
  * Method: counts in each turn, on a clock that only the counted work moves.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

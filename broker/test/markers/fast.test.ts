@@ -2,6 +2,7 @@
  * Goal: in a log-acknowledged topic a transaction's batches and markers are answered only when the
  * bucket has them, and readers know its outcome before that.
  * Method: a bucket that refuses records for a while.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a partition lets a batch into a transaction only before that one's marker, takes each marker
  * once, and knows all this after a load.
  * Method: logs over a metastore, with the answers of the transactions' rows in the test's hand.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

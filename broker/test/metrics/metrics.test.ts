@@ -1,6 +1,7 @@
 /**
  * Goal: each metric of requests, reads and writes moves as docs/reference/metrics.md says.
  * Method: clients work with whole brokers, whose text is read strictly.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

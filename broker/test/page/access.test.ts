@@ -1,6 +1,7 @@
 /**
  * Goal: records are shown only on loopback or with the token, the page takes no writes, and the
  * metastore's page stays whole. Method: HTTP requests to brokers with each kind of port.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -2,6 +2,7 @@
  * Goal: the codec of every message gives back what it has written, and refuses anything else.
  * Method: random contents of all messages in all versions; the same bytes cut short or changed; and
  * some frames written by hand.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

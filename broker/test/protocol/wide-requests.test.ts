@@ -2,6 +2,7 @@
  * Goal: a request for thousands of partitions is decoded, begun and answered in steps, and keeps
  * its place among the requests of its connection.
  * Method: a real broker, whose clock says that each step takes a whole turn.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a throttled connection begins no request until its time is over, whatever its client does.
  * Method: the test keeps the timers of mutes, and ends them by hand.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

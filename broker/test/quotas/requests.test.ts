@@ -1,6 +1,7 @@
 /**
  * Goal: quotas are set and read as in Kafka, and a bad one changes nothing.
  * Method: requests over the wire; the option and the row by themselves.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

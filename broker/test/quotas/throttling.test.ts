@@ -2,6 +2,7 @@
  * Goal: clients get Kafka's throttle times, and over a minute the rate of their quota.
  * Method: real requests to a broker whose clock the test moves. The test also keeps the times for
  * which connections are muted; muting.test.ts has the real ones.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a replica serves what its source has shipped and nothing else, sends no consumer back, and
  * changes nothing of the source.
  * Method: one source and one replica for all cases, over the wire.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

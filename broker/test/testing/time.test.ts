@@ -1,6 +1,7 @@
 /**
  * Goal: advanceTime() expires records, groups and producers when their time is over, and nothing else.
  * Method: the clock moves to an hour before each limit, and then beyond it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

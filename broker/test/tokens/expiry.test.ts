@@ -1,6 +1,7 @@
 /**
  * Goal: logins of all mechanisms expire, and are renewed, as in KIP-368.
  * Method: logins of an hour, and a clock that the test sets ahead.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

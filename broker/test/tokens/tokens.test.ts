@@ -1,6 +1,7 @@
 /**
  * Goal: only good tokens get in, as the user of their claim, and no token is told anywhere.
  * Method: the scenes that Apache Kafka plays too, against one broker whose log is searched.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a topic obeys what it inherits, DescribeConfigs tells where each value comes from, and the
  * manual tells of every config whether it has an effect.
  * Method: configs are set at each level, over a metastore in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
  * Goal: large changes of the registry take many turns, and nobody sees half of a table's write.
  * Method: each step takes a whole turn, and the test looks at the copies between all turns.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,3 +1,7 @@
+/**
+ * Goal: the registry keeps the topics in the store.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'

@@ -1,3 +1,7 @@
+/**
+ * Goal: the requests that create, change, describe and delete topics.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RequestOf } from '../../src/protocol/apis.ts'

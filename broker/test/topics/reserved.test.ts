@@ -1,4 +1,7 @@
-/** Goal: only a config creates a topic named as an internal one of Kafka; an existing one stays. */
+/**
+ * Goal: only a config creates a topic named as an internal one of Kafka; an existing one stays.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'

@@ -1,3 +1,7 @@
+/**
+ * Goal: retention and DeleteRecords truncate the logs.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Partition } from 'waymark'

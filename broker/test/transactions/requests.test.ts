@@ -1,6 +1,7 @@
 /**
  * Goal: each request of a transaction gets the answer that its state calls for.
  * Method: producers at the level of requests, with the old versions and with those of KIP-890.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: the bucket shrinks to about what is alive, and a levelled one is restored and replicated as
  * any other.
  * Method: whole brokers, of which one runs upkeep by its timers. The others move their clocks.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdir, stat } from 'node:fs/promises'

@@ -1,6 +1,7 @@
 /**
  * Goal: a topic that is deleted while a rule works on it is no failure of upkeep.
  * Method: the topic goes right before the first call of the metastore, the second, and so on.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the merges of quiet partitions share their GETs, within a limit of bytes.
  * Method: many topics whose extents lie in the same gathered objects; the broker counts its reads.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

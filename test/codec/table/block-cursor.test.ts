@@ -2,6 +2,7 @@
  * Goal: a cursor over one block goes where a sorted list says, and damaged blocks give CORRUPTION.
  * Method: random rows and random walks compared with the list; random damage to raw blocks, where
  * every walk must end, by itself or in CORRUPTION.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

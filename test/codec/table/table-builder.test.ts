@@ -1,6 +1,7 @@
 /**
  * Goal: a builder refuses bad rows, counts and estimates right, and makes right filters, timestamp
  * bounds and properties. Method: small tables, and random ones compared with their rows.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -1,6 +1,7 @@
 /**
  * Goal: a table gives back the rows that were put in, from whichever place and in both directions.
  * Method: random rows, block sizes and walks, compared with the sorted list.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: open() waits for a bucket that may come, says so, and does not wait where that cannot help.
  * Method: directories that are missing, come while open() waits, or lie below a file.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { access, rename, rm, writeFile } from 'node:fs/promises'

@@ -1,6 +1,7 @@
 /**
  * Goal: a config means what its writer meant, or is refused with its cause and line; and it finds
  * the data that it has found before. Method: files as people save them, and the values they give.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'

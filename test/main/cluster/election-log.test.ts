@@ -1,6 +1,7 @@
 /**
  * Goal: elections and transfers are logged with their reasons, in few lines.
  * Method: made-up events of 256 shards, and a real cluster.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -4,6 +4,7 @@
  * Method: random operations on the log, full disks, power cuts and process crashes, compared with a
  * model. The disk keeps a random subset of the unsynced pages and names. If the write of a record
  * met a full disk, the log would fail, and so would the test.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -2,6 +2,7 @@
  * Goal: a busy log uses its files again, and their old bytes are never taken for entries or for
  * damage, while real damage is noticed as ever.
  * Method: a disk that forgets, crashed at every turn. Old payloads are full of valid records.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'

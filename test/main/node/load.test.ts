@@ -1,6 +1,7 @@
 /**
  * Goal: the overview and `waymark status` show where a known load falls.
  * Method: a real store, whose meter takes its samples at made-up times one second apart.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -4,6 +4,7 @@
  * when it shall.
  * Method: runs the project's scripts, and those that lie beside it, if they do; made-up scripts with
  * one wrong answer each must fail at its line; recording is tried in a folder of its own.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

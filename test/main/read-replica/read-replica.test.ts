@@ -2,6 +2,7 @@
  * Goal: what an embedding program relies on around the reads of a replica: options, ownership of the
  * dataDir, what opening costs, what is refused, how old the state is, and an end that leaves nothing.
  * Method: a live metastore over a bucket in memory, and buckets that count.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: a lease is in the bucket before its manifest is used, is renewed well before it expires,
  * moves with the manifest, and goes at the end. Method: a clock by hand over a bucket in memory that
  * can fail; then a replica's own leases.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -3,6 +3,7 @@
  * replacements, cuts and snapshots; and the right configuration and snapshot for each index.
  * Method: random work beside an array, over the real log on a disk in memory; opened again at the
  * end.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a lookup in cached tables asks no filter and no index, reads one block however many tables
  * are newer, and waits for memory once. Its hints cost no further block, and little memory.
  * Method: counts calls, and watches which cache lines of the block cache are loaded when.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -4,6 +4,7 @@
  * Method: random histories of appends, truncations, replacements, removed logs that begin again,
  * flushes and compactions, beside a sorted array of the live extents. The places live through all
  * of it, while the cache evicts and the tables change the form of their memory.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -3,6 +3,7 @@
  * and the recovery point that is told is never better than the real one; whatever the bucket, a
  * flush, or a change of leaders does meanwhile.
  * Method: a shipper over a log and clock of the test's own; objects are decoded and compared.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'

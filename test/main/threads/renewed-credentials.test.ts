@@ -1,4 +1,7 @@
-/** Goal: a provider in `s3.credentials` is asked again in time, seldom, and holds up no request. */
+/**
+ * Goal: a provider in `s3.credentials` is asked again in time, seldom, and holds up no request.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: no delete of a checkpoint or of a cluster's files hits what was written after its call.
  * Method: the product's calls without a store, on buckets that honour, ignore, reject or lack the
  * condition, and whose deletes fail and arrive late.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: a search of a memtable for a timestamp or an offset finds what a look at every row finds,
  * also in a full arena and beside the writer on a weakly ordered processor; and it is not linear.
  * Method: long lists against a Map; counts of visits; weak-memory.ts.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * every growth, and never promises room that it has not.
  * Method: random rows of all types against a sorted array of versions; thousands of prefixes and
  * long lists; and batches near the end of small memtables, whose promises are kept to the word.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

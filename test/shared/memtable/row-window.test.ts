@@ -2,6 +2,7 @@
  * Goal: a batch, whose lists are found and loaded in passes, fills a memtable as single rows do.
  * Method: random batches of a broker's rows and of any rows go into two memtables, whose bytes or
  * versions are compared; two partitions whose prefixes have the same hash.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: searches of a skip list end, and are right, while its blocks are shifted, cut and replaced.
  * Method: one thread fills list after list, in several orders. Two others search for the keys that
  * it has just inserted. The writer waits for them now and then, so that they meet in every list.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

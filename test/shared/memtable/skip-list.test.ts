@@ -2,6 +2,7 @@
  * Goal: a list of a memtable is in order and is searched right, and its lanes are those of a skip
  * list: a search that goes on along the chain would hide a key that the lanes have lost.
  * Method: thousands of keys in several orders, with new versions among them, against a sorted array.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * what is read often stays while a scan passes.
  * Method: examples of each rule; random calls of both sides in one thread, with all that is in use
  * compared after each; then three threads that read and fill the same few frames.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

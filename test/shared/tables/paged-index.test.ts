@@ -1,6 +1,7 @@
 /**
  * Goal: a paged index finds what the whole one finds, and reads one page for that.
  * Method: random tables with long keys, so that they have many pages.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

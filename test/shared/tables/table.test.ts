@@ -2,6 +2,7 @@
  * Goal: a table shows at a snapshot the newest versions that the snapshot sees, both ways and after
  * its cursors were used for other snapshots, and is never left out where it has rows.
  * Method: random versions in blocks of a few rows, compared with the sorted array at each sequence.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: hints never change the answer of a lookup in memtables, and they spare it loads.
  * Method: random histories are asked with hints, by the plain way and in a model, also beside a
  * writer. Loads are counted as the cache lines of a memtable that a lookup reads words from.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

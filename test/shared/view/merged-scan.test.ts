@@ -3,6 +3,7 @@
  * its prefix, and does so whichever way it goes and wherever it turns.
  * Method: sources over plain arrays, compared with the map that results from putting them over one
  * another; every short path of moves from every row, then random walks.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a view over memtables and tables shows what one sorted array of all their versions
  * would, by get and by scans of any prefix, and again after its cursors went back.
  * Method: random versions, cut by sequence into real memtables and real tables.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -3,6 +3,7 @@
  * the hints that these have left.
  * Method: as in weak-order.test.ts. A reader takes its hints beside the writer, and then gets a
  * snapshot that has the write.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: planFetch() keeps its budgets and limits, and its wait costs commits only what it must. */
+/**
+ * Goal: planFetch() keeps its budgets and limits, and its wait costs commits only what it must.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { getEventListeners } from 'node:events'

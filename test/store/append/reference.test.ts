@@ -2,6 +2,7 @@
  * Goal: append() and planFetch() give the answers that Inkless's control plane gave on PostgreSQL
  * (aiven/inkless at b1fcb5f6), on one node and through each node of three.
  * Method: replays the recorded calls, with flushes and a compaction between them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
  * Goal: producers and results are in tails, flushes, checkpoints and dumps, take no name of
  * records(), and leave the tables when they have expired.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: acknowledged writes survive their leader. Callers of other writes get an error. No reader
  * sees the uncommitted rows of a former leader, which becomes a follower again.
  * Method: clusters of three under writes, whose leaders are closed or cut off from the others.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

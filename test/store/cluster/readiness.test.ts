@@ -1,6 +1,7 @@
 /**
  * Goal: neither the probe nor the overview calls a node ready that lacks a write or a vote.
  * Method: real nodes. One of them drops the entries that it is sent, and handles all else.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

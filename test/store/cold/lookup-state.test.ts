@@ -2,6 +2,7 @@
  * Goal: a call with many lookups sees one state of a shard, also when memory has only some answers.
  * Method: another thread's write replaces an extent in memory and one in the bucket. It waits for
  * the bucket, and the lookups wait behind it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'

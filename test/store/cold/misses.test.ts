@@ -3,6 +3,7 @@
  * by an awaited call of the default `readPath`. One shard can use the whole cache.
  * Method: a store whose tables are all in local files is opened anew for each way to read. The test
  * counts the file reads of this thread and of its loader, and compares them with the cache's misses.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

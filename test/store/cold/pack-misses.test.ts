@@ -2,6 +2,7 @@
  * Goal: a lookup that misses a packed extent reads only its pack, and trusts it only if it is
  * intact and decides the lookup (pack-reads.ts).
  * Method: notes the reads of this thread, of its loader and of the bucket, and damages the table.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'

@@ -2,6 +2,7 @@
  * Goal: a get waits for no less urgent one, whichever worker has asked for it.
  * Method: eight shards, and a bucket that holds the gets which fill the places of one priority. A
  * more urgent call must end while they are all still held.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

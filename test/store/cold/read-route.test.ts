@@ -3,6 +3,7 @@
  * among the writes while it waits (missed-lookups.ts, open-rows.ts).
  * Method: counts searches, timers and reads in a store without a block cache, whose loads are held
  * or fail.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

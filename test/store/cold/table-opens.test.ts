@@ -2,6 +2,7 @@
  * Goal: a thread that reads files in place keeps to the budget of table memory, so that its tables
  * do not evict each other. Method: lookups go round four shards whose tables fit only if they are
  * paged, and the test counts how often a table is opened.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

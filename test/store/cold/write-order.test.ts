@@ -3,6 +3,7 @@
  * any thread and node; and keeping the order costs few round trips.
  * Method: a bucket that holds its gets. test/releases/guarantees.test.ts has the states that
  * crashes, snapshots, watches, replicas and restores see.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

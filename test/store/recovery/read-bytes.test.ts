@@ -1,6 +1,7 @@
 /**
  * Goal: the log is read back at the cost of the wanted entries, however many shards share it.
  * Method: small entries of many shards are interleaved. Counts what this thread reads from files.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

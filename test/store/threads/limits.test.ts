@@ -2,6 +2,7 @@
  * Goal: the limits on waiting writes and memory hold for all threads together, and writes keep
  * their order when they have to wait. When the store ends, every call of every thread ends.
  * Method: stops the worker or the bucket, and writes until the store refuses.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -4,6 +4,7 @@
  * Method: random versions cut by sequence into tables over levels, merged over a bucket in memory
  * and a cache directory whose files are missing, short, zeroed or changed; a byte is changed in
  * every region of a table, in the cache alone and in the bucket too; buckets that fail.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs'

@@ -4,6 +4,7 @@
  * between their keys. Jobs have random snapshots, cuts, deeper tables and table sizes. Their rows
  * are compared with the model's, and their bytes with those of a merge, which a snapshot above all
  * sequences brings about.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a flush, which passes runs of extents to the packer without their keys, writes the bytes
  * that a table gets row by row. Method: logs with gaps, deletes, versions and any numbers are
  * flushed at a random sequence, with snapshots, into tables of any layout and size.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: what the worker remembers of partitions never differs from their rows, whatever happens in
  * between: refused requests, truncations, removed topics, more partitions than there is room for.
  * Method: random writes to one Shard, compared with a model after each of them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

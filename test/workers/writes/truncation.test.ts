@@ -2,6 +2,7 @@
  * Goal: truncations that share a write leave the rows and get the answers of single ones.
  * Method: two Shards get the same random history. One runs each burst of truncations by truncate(),
  * the other call by call; then all their rows are compared.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

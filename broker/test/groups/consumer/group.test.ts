@@ -1,4 +1,7 @@
-/** The state machine of the consumer protocol, step by step, and each failure that it must bear. */
+/**
+ * The state machine of the consumer protocol, step by step, and each failure that it must bear.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'

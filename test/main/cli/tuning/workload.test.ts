@@ -1,4 +1,7 @@
-/** Goal: the calls of a trial are what its flags say, and --mix-from finds them in metrics again. */
+/**
+ * Goal: the calls of a trial are what its flags say, and --mix-from finds them in metrics again.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * readers, and shows neither left-overs nor foreign files.
  * Method: the contract suite in temporary folders; real child processes for the race; the file
  * system looked at and tampered with from outside.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'

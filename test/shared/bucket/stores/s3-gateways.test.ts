@@ -1,6 +1,7 @@
 /**
  * Goal: no answer of a gateway or of STS passes for one of S3; each is a failure that is retried.
  * Method: every kind of call against a mock that answers as they do.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
