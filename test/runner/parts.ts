@@ -50,7 +50,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   programs: {
     subject: 'the commands, examples, benchmarks or packages',
-    installs: [...CLIENTS, 'network', 'ceph', 'buckets'],
+    installs: [...CLIENTS, 'postgres', 'pg', 'network', 'ceph', 'buckets'],
     tests: /^(test\/(main\/cli\/|programs\/(?!chaos))|broker\/test\/(bench|package))/,
   },
 }
