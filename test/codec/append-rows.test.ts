@@ -107,7 +107,7 @@ test('inspect counts producers and results apart from records', async () => {
     { key: rows.producerKey(viewOf(bytesOf(TP_HEX)), 0, 7), value: bytesOf(PRODUCER_HEX) },
     { key: rows.appendResultKey(bytesOf(ID_HEX)), value: null },
   ]
-  assert.deepEqual(await countByType(stored.map(row => ({ ...row, sequence: 1 }))), [
+  assert.deepEqual(await countByType(stored.map(row => ({ ...row, sequence: 1 })).values()), [
     { rowType: 'producer', rows: 1, deletes: 0 },
     { rowType: 'appendResult', rows: 1, deletes: 1 },
   ])

@@ -83,7 +83,8 @@ test('a test of the code narrows the details', () => {
 test('every detail that the manual names has a type', () => {
   const fields: { [Code in keyof ErrorDetails]: (keyof ErrorDetails[Code])[] } = {
     INVALID_REQUEST: ['clusterIds', 'checkpoints', 'oldestTimestamp', 'shard'],
-    CONFLICT: ['correctedNextOffsets', 'leaderTerm', 'key', 'clusterIds'],
+    OUT_OF_RANGE: ['startOffset', 'nextOffset'],
+    CONFLICT: ['correctedNextOffsets', 'leaderTerm', 'key', 'clusterIds', 'isCommitted'],
     OVERLOADED: ['retryAfterMs'],
     UNAVAILABLE: ['attempts', 'code', 'isRefusal', 'bucket', 'key', 'status', 'path'],
     PARTIAL_FAILURE: ['outcomes'],
