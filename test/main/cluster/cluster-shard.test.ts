@@ -30,6 +30,7 @@ function nodeOf(term?: number) {
   const questions: ((index: number | Promise<number>) => void)[] = []
   const counts = { served: 0, requests: 0 }
   const local = {
+    logWatches: {},
     number: 0,
     tenure: undefined as Tenure | undefined,
     batches: new ShardBatches(),

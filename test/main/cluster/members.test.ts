@@ -32,7 +32,7 @@ function callerOf(code: ErrorCode): { shard: ClusterShard; timeouts: number[] } 
     timeouts.push(timeoutMs)
     throw new MetastoreError(code, `attempt ${timeouts.length}`)
   }
-  const local = { number: 0, isLeading: false, reads: {} } as LocalShard
+  const local = { number: 0, isLeading: false, reads: {}, logWatches: {} } as LocalShard
   const members = new Members({
     nodeId: 1,
     transport: { request, isReachable: () => false, versionOf: () => 2 },

@@ -34,6 +34,7 @@ class Model {
     link: {},
     freeze() {},
     applyCommitted() {},
+    noteCommitted() {},
     async synced() {},
     async install(manifest: Manifest) {
       this.manifest = manifest
