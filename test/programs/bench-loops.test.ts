@@ -209,6 +209,7 @@ suite('a measurement', () => {
     assert.deepEqual(numbers, {
       ...{ ...common, store: 'waymark', title: 'b', rounds: 3, median: 500, min: 100, max: 1000 },
       ...{ medianMbPerSecond: 500, roundMs: 20, p50Us: 2000, p99Us: 3000, checked: 3 },
+      byRound: { rate: [1000, 100, 500] },
     })
   })
 })
