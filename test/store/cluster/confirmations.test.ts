@@ -4,16 +4,14 @@
  * @slow
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { Metastore } from '../../../src/index.ts'
+import { type FetchPlan, Metastore } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { AttachedShard } from '../../../src/main/attached/attached-shard.ts'
 import { OwnerLine } from '../../../src/main/attached/owner-line.ts'
 import { ForwardedReads } from '../../../src/main/cluster/forwarded-reads.ts'
 import { Transport } from '../../../src/main/net/transport.ts'
 import { RaftNode } from '../../../src/main/replication/raft-node.ts'
-import { projectRoot } from '../../support/project-root.ts'
 import { until } from '../../support/until.ts'
 import { holdConfirmations, openCallers, steadyCluster } from '../callers.ts'
 import { Actor, outcomeOf, sharedWords, TP, text } from '../threads/actor.ts'
@@ -35,9 +33,7 @@ function hold(store: Metastore): Disposable {
   }
 }
 
-test("the guide's fetch of 100 extents makes one confirmation, wherever it runs", async t => {
-  const guide = readFileSync(`${projectRoot}/docs/store/guide.md`, 'utf8')
-  const [source] = guide.match(/^async function fetchRecords\(.*?^}/ms) ?? []
+test('a barrier or a fetch of 100 extents makes one confirmation, wherever it runs', async t => {
   await using callers = await openCallers('a cluster')
   const [{ store: leader }] = callers.all
   const confirmations = t.mock.method(RaftNode.prototype, 'readIndex')
@@ -49,11 +45,16 @@ test("the guide's fetch of 100 extents makes one confirmation, wherever it runs"
     })
     const terms = [{ topicPartition, terms: [{ term: 1, startOffset: 0 }] }]
     await leader.addObjects({ objects, terms })
-    t.mock.method(store.objects, 'get', async () => Buffer.from('x'))
     confirmations.mock.resetCalls()
-    const fetchRecords = new Function('store', `return ${source}`)(store)
-    const { records } = await fetchRecords(topicPartition, 0, 1000)
-    assert.deepEqual([records.length, confirmations.mock.callCount()], [100, 1], name)
+    const confirmed = await store.readBarrier([topicPartition])
+    const { nextOffset } = await store.getOffsets(topicPartition, confirmed)
+    for (let offset = 0; offset < nextOffset; offset++) {
+      assert.equal((await store.findByOffset(topicPartition, offset, confirmed)).baseOffset, offset)
+    }
+    assert.deepEqual([nextOffset, confirmations.mock.callCount()], [100, 1], name)
+    confirmations.mock.resetCalls()
+    const [plan] = (await store.planFetch([{ topicPartition, offset: 0 }])) as FetchPlan[]
+    assert.deepEqual([plan.extents.length, confirmations.mock.callCount()], [100, 1], name)
   }
   await assert.rejects(leader.readBarrier(TP as never), /partitions must be an array/)
   await assert.rejects(leader.readBarrier([TP], { signal: AbortSignal.abort('gone') }), /gone/)
