@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until } from '../../../test/support/until.ts'
 import { Pace, type Round } from '../../src/network/pace.ts'
+import { ExpressLane } from '../../src/network/request-budget.ts'
 import { RequestRoom } from '../../src/network/request-room.ts'
 import { frameOf, type Peer, withSizes } from './peer.ts'
 import {
@@ -91,11 +92,22 @@ for (const [name, api] of Object.entries({ produce: PRODUCE, requests: METADATA 
   })
 }
 
-test('many requests that arrive in parts all finish, within the memory', TIMEOUT, async () => {
-  let heldBytesMax = 0
+test('many requests that arrive in parts all finish, within the memory', TIMEOUT, async t => {
+  let [heldBytesMax, expressBytes, expressBytesMax] = [0, 0, 0]
+  for (const [name, sign] of [
+    ['take', 1],
+    ['give', -1],
+  ] as const) {
+    const original = ExpressLane.prototype[name]
+    t.mock.method(ExpressLane.prototype, name, function (this: ExpressLane, bytes: number) {
+      expressBytes += sign * bytes
+      expressBytesMax = Math.max(expressBytesMax, expressBytes)
+      original.call(this, bytes)
+    })
+  }
   await using server = await open(
     frame => {
-      heldBytesMax = Math.max(heldBytesMax, server.requestMemory.heldBytes)
+      heldBytesMax = Math.max(heldBytesMax, server.requestMemory.heldBytes - expressBytes)
       assert.ok(frame.subarray(8).equals(Buffer.alloc(frame.length - 8, frame[7])))
       return echo(frame)
     },
@@ -114,6 +126,8 @@ test('many requests that arrive in parts all finish, within the memory', TIMEOUT
   await Promise.all(sending)
   // The budget, and one request of each lane.
   assert.ok(heldBytesMax <= MIB + 3 * MIB + 740 * KIB, `${heldBytesMax} bytes`)
+  // The express lanes are beside the budget. Each of the four may be overdrawn by one request too.
+  assert.ok(expressBytesMax <= 336 * KIB + 2 * 740 * KIB, `${expressBytesMax} bytes`)
   assert.equal(server.requestMemory.heldBytes, 0)
 })
 
