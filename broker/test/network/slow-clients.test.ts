@@ -107,7 +107,7 @@ test('many requests that arrive in parts all finish, within the memory', TIMEOUT
   }
   await using server = await open(
     frame => {
-      heldBytesMax = Math.max(heldBytesMax, server.requestMemory.heldBytes - expressBytes)
+      heldBytesMax = Math.max(heldBytesMax, server.requestMemory.heldBytes)
       assert.ok(frame.subarray(8).equals(Buffer.alloc(frame.length - 8, frame[7])))
       return echo(frame)
     },
@@ -124,9 +124,9 @@ test('many requests that arrive in parts all finish, within the memory', TIMEOUT
     assert.deepEqual(headOf(await peer.read()), [PRODUCE, i])
   })
   await Promise.all(sending)
-  // The budget, and one request of each lane.
-  assert.ok(heldBytesMax <= MIB + 3 * MIB + 740 * KIB, `${heldBytesMax} bytes`)
-  // The express lanes are beside the budget. Each of the four may be overdrawn by one request too.
+  // The budget, one request of each lane, and the express lanes, whose requests stay when whole.
+  assert.ok(heldBytesMax <= MIB + 3 * MIB + 740 * KIB + expressBytesMax, `${heldBytesMax} bytes`)
+  // Each of the four express lanes may be overdrawn by one request too.
   assert.ok(expressBytesMax <= 336 * KIB + 2 * 740 * KIB, `${expressBytesMax} bytes`)
   assert.equal(server.requestMemory.heldBytes, 0)
 })
