@@ -15,7 +15,7 @@ const FIELDS = [
   'p99Us', 'details',
 ] as const
 
-/** Of `byRound`, only the rate and the CPU time are kept. */
+/** The record keeps only the rate and the CPU time from `byRound`. */
 export type Kept = Pick<Figure, (typeof FIELDS)[number] | 'byRound'>
 
 interface Head {

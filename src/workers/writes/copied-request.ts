@@ -1,6 +1,6 @@
 /**
- * What the requests of addObjects and append have in common on the worker: a copy of their bytes,
- * and the decoded numbers of their partitions.
+ * The base class of addObjects and append requests on the worker. It holds a copy of the encoded
+ * request, and the decoded numbers of its partitions.
  *
  * Invariants
  *  1. All positions are in the copy, which is followed by spare bytes. So a load of a whole word
