@@ -10,10 +10,7 @@ const NOISE = 0.1
 
 /** Waymark's rate divided by the peer's. */
 export function rateRatio(own: Kept, peer: Kept): string {
-  if (own.byRound !== undefined) return ratioCell(ratiosOf(own, peer, RATE))
-  // Records from before version 0.9.0 have only medians.
-  const isBest = own.bestPeer === `${peer.store}, ${peer.variant}`
-  return ratioCell([(isBest && own.ratio) || own.median / peer.median])
+  return ratioCell(ratiosOf(own, peer, RATE))
 }
 
 /** The peer's CPU time for a call divided by Waymark's. */

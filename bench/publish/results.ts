@@ -11,8 +11,7 @@ import { RUN_NAMES, type RunName } from './runs.ts'
 export const RESULTS_FILE = 'bench/publish/results.ndjson'
 // biome-ignore format: a list
 const FIELDS = [
-  'workload', 'store', 'variant', 'median', 'medianMbPerSecond', 'ratio', 'bestPeer', 'p50Us',
-  'p99Us', 'details',
+  'workload', 'store', 'variant', 'median', 'medianMbPerSecond', 'p50Us', 'p99Us', 'details',
 ] as const
 
 /** The record keeps only the rate and the CPU time from `byRound`. */
