@@ -47,7 +47,9 @@ const checkout = join(directory, 'waymark')
 const tarballOf = (name: string): string => join(checkout, `${name}-${version}.tgz`)
 
 async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
-  return (await promisify(execFile)(command, args, { cwd, env, timeout: TIMEOUT_MS })).stdout
+  // pnpm exits with 0 when it is ended, so the option `timeout` would look like a success.
+  const signal = AbortSignal.timeout(TIMEOUT_MS)
+  return (await promisify(execFile)(command, args, { cwd, env, signal })).stdout
 }
 
 async function makeCheckout(): Promise<void> {
