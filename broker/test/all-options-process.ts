@@ -21,14 +21,14 @@ import { WireClient } from './support/wire-client.ts'
 
 const PLACE = { topicId: '00112233-4455-4677-8899-aabbccddeeff', partition: 0 }
 
-async function runCluster(directory: string): Promise<void> {
+async function runCluster(directory: string, ports: readonly number[]): Promise<void> {
   const { SERVER, TRUSTING } = await import('./logins/issued.ts')
   const { expectServed, sasl, USERS } = await import('./logins/support.ts')
   const { Issuer } = await import('./tokens/issuer.ts')
   const { bearer, IN, play } = await import('./tokens/scenes.ts')
   await using issuer = await Issuer.start()
   const objectStore = `file:${join(directory, 'bucket')}`
-  const [host, ports] = ['127.0.0.1', await freePorts(6)]
+  const host = '127.0.0.1'
   const members = [1, 2, 3].map(nodeId => ({ nodeId, host, port: ports[nodeId - 1] }))
   const secret = 'a secret of the tests, and long enough'
   const brokers = await Promise.all(
@@ -85,7 +85,9 @@ const countIn = (folder: string): number => (existsSync(folder) ? readdirSync(fo
 const inUse = () => ({ files: countIn('/proc/self/fd'), threads: countIn('/proc/self/task') })
 
 async function leftBySecondRun(directory: string): Promise<object> {
-  await runCluster(join(directory, 'first'))
+  // Each port's reservation is a descriptor, so both runs use the same ones.
+  const ports = await freePorts(6)
+  await runCluster(join(directory, 'first'), ports)
   const before = inUse()
   /** The stack of each pending timer, also of those that keep no process alive. */
   const timers = new Map<number, string | undefined>()
@@ -93,7 +95,7 @@ async function leftBySecondRun(directory: string): Promise<object> {
     init: (id, type) => type === 'Timeout' && timers.set(id, new Error().stack),
     destroy: id => timers.delete(id),
   }).enable()
-  await runCluster(join(directory, 'second'))
+  await runCluster(join(directory, 'second'), ports)
   for (let looks = 0; ; looks++) {
     await sleep(50)
     await new Promise(setImmediate)

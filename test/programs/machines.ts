@@ -63,12 +63,15 @@ export class Machines {
     writeFileSync(file, this.local(machine, text))
   }
 
-  /** Waits until the URL answers with a success: a shard has no leader while balancing moves it. */
+  /**
+   * Waits until the URL answers with a success: a shard has no leader while balancing moves it.
+   * A failure shows the log in the file `{machine}.log`.
+   */
   async probe(machine: number, port: number, path: string): Promise<void> {
     const url = `http://127.0.0.1:${this.port(machine, port)}${path}`
     // The process may not listen yet.
     for (let tries = 0; !(await fetch(url).catch(() => undefined))?.ok; tries++) {
-      assert.ok(tries < 1200, url)
+      if (tries === 1200) assert.fail(`${url}\n${await this.shell.out(`tail ${machine}.log`)}`)
       await sleep(50)
     }
   }
