@@ -51,7 +51,7 @@ export const CHAINED_FAULT_MUTANTS: readonly Mutant[] = [
     file: 'src/main/bootstrap/disk-room.ts',
     find: 'this.#removeLogFiles(SPARE_LOG_FILE)',
     replacement: 'this.#removeLogFiles(NEXT_LOG_FILE)',
-    test: [CHAINS, 'the space of its next file'],
+    test: ['test/main/bootstrap/disk-room.test.ts', 'the next log file last'],
   },
   {
     rule: 'a disk without free inodes has no space for the next files of the log',

@@ -69,7 +69,7 @@ test('a node starts on a disk that it has filled', () =>
     { failedBefore: [1, 7] },
   ))
 
-test('a start on a full disk leaves the log the space of its next file', () =>
+test('a node of three shards recovers from a full disk and then a failed sync', () =>
   expectRecovery(
     { nodes: 1, shards: 3, smallDisks: 'all', episodes: ['fullDisks', 'failedSync'] },
     { failedBefore: [900_066] },
