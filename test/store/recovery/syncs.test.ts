@@ -222,8 +222,10 @@ test("under Node's permission model, the log syncs through a FileHandle", async 
     process.permission = {}
     const { openLogFiles, settled } = await import('${import.meta.resolve(LOG_FILES)}')
     const file = await (await openLogFiles('.')).open('a')
-    Object.getPrototypeOf(await open('a')).datasync = async () => console.log('synced')
-    await settled(done => file.sync(done))`
+    const handle = await open('a')
+    Object.getPrototypeOf(handle).datasync = async () => console.log('synced')
+    await settled(done => file.sync(done))
+    await Promise.all([handle.close(), file.close()])`
   const args = ['--input-type=module', '-e', script]
   const output = execFileSync(process.execPath, args, { cwd: trace.directory, timeout: 120_000 })
   assert.equal(String(output), 'synced\n')
