@@ -79,6 +79,7 @@ test('requests and results have limits', async () => {
     [[], { maxBytes: -1 }, /^maxBytes/],
     [[], { minBytes: '1' }, /^minBytes/],
     [[], { waitMs: 2 ** 31 }, /^waitMs/],
+    [[], { awaitWrites: 0 }, /^awaitWrites/],
     [[], { wait: 1 }, /waitMs/],
   ]
   for (const [requests, options, message] of bad) {
