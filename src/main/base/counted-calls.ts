@@ -1,39 +1,31 @@
 /** The calls that metrics() counts. A call's position is its number on every thread. */
 
-export const CALL_NAMES: readonly string[] = [
-  ...['getOffsets', 'getSize', 'findByOffset', 'findByOffsetSync', 'findByOffsets'],
-  ...['findByOffsetsInto', 'findByTimestamp', 'getOffsetForBytes', 'getTermForOffset'],
-  ...['getEndOffsetForTerm', 'listExtents', 'listPartitions', 'getCompactionInfo'],
-  ...['getLevelingInfo', 'validate', 'listObjects', 'getObjectStates'],
-  ...['preregisterObjects', 'addObjects', 'replaceObjects', 'compactObjects'],
-  ...['commitCompaction', 'setStartOffset', 'removeTopics'],
-  ...['records.get', 'records.getSync', 'records.getMany', 'records.hasMany', 'records.page'],
-  'records.batch',
-  ...['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints', 'deleteCheckpoint'],
-  ...['transferLeadership', 'changeMembers', 'shipTail', 'sourceOf', 'relatives'],
-  ...['partlyUsedSince', 'listPartlyUsed', 'catchUp', 'readBarrier'],
-  ...['newObjectId', 'append', 'planFetch'],
-]
-
+export type CallKind = 'reads' | 'writes'
 /** Counts the rows in a call's first two arguments, which the call may have rejected. */
 export type RowsOf = (first: unknown, second: unknown) => number
+/** Finds the row or rows that name a call's partitions, in its first argument or its target. */
+export type PartitionsOf = (first: unknown, target: unknown) => unknown
+
+export interface CallTraits {
+  /** Whether the time of the whole call counts for the read latency of the status page. */
+  readonly hasReadLatency: boolean
+  /** A broker makes it thousands of times a second, so only some calls are timed. */
+  readonly isFrequent?: true
+  /**
+   * It is a single read, and has succeeded when memory has answered that. It shares the thread by
+   * itself, which takes less time.
+   */
+  readonly isLookup?: true
+  /** For a call that takes a batch. */
+  readonly rowsOf?: RowsOf
+  /** For a call that counts for the busiest partitions. */
+  readonly partitions?: readonly [CallKind, PartitionsOf]
+}
 
 const lengthOf = (list: unknown): number => (Array.isArray(list) ? list.length : 0)
-const lengthOfSecond: RowsOf = (_, second) => lengthOf(second)
-
-/** The calls that take a batch. */
-export const ROWS_OF: Readonly<Record<string, RowsOf | undefined>> = {
-  findByOffsets: lengthOf,
-  findByOffsetsInto: lengthOf,
-  getCompactionInfo: lengthOf,
-  getLevelingInfo: lengthOf,
-  addObjects: extentsOf,
-  append: request => lengthOf((request as { batches?: unknown } | undefined)?.batches),
-  planFetch: lengthOf,
-  'records.getMany': lengthOfSecond,
-  'records.hasMany': lengthOfSecond,
-  'records.batch': lengthOfSecond,
-}
+const itself: PartitionsOf = first => first
+const fieldOf = (first: unknown, name: string): unknown =>
+  (first as Record<string, unknown> | undefined)?.[name]
 
 function extentsOf(request: unknown): number {
   let extents = 0
@@ -47,33 +39,74 @@ function extentsOf(request: unknown): number {
   return extents
 }
 
-export type CallKind = 'reads' | 'writes'
+const OTHER: CallTraits = { hasReadLatency: false }
+const SHARD_READ: CallTraits = { hasReadLatency: true }
+const READ: CallTraits = { hasReadLatency: true, partitions: ['reads', itself] }
+const LOOKUP: CallTraits = { ...READ, isFrequent: true, isLookup: true }
+const BATCHED_READ: CallTraits = { ...READ, rowsOf: lengthOf }
+const KEYS_READ: CallTraits = { ...READ, rowsOf: (_, keys) => lengthOf(keys) }
+const WRITE: CallTraits = { ...OTHER, partitions: ['writes', itself] }
 
-/** Finds the rows that name a call's partitions, in its first argument or its target. */
-export type PartitionsOf = (first: unknown, target: unknown) => unknown
-
-const itself: PartitionsOf = first => first
-const inField =
-  (name: string): PartitionsOf =>
-  first =>
-    (first as Record<string, unknown> | undefined)?.[name]
-
-/** The calls that count for the busiest partitions. The result is a row, or an array of rows. */
-export const PARTITIONS_OF: Readonly<Record<string, [CallKind, PartitionsOf] | undefined>> = {
-  ...Object.fromEntries(
-    [
-      ...['getOffsets', 'getSize', 'findByOffset', 'findByOffsets', 'findByOffsetsInto'],
-      ...['findByTimestamp', 'getOffsetForBytes', 'getTermForOffset', 'getEndOffsetForTerm'],
-      ...['listExtents', 'getCompactionInfo', 'getLevelingInfo', 'records.get', 'records.getSync'],
-      ...['records.getMany', 'records.hasMany', 'records.page', 'planFetch'],
-    ].map(call => [call, ['reads', itself]]),
-  ),
-  findByOffsetSync: ['reads', (_, target) => target],
-  addObjects: ['writes', inField('terms')],
-  append: ['writes', inField('batches')],
-  replaceObjects: ['writes', inField('expectedEpochs')],
-  compactObjects: ['writes', inField('updates')],
-  commitCompaction: ['writes', inField('updates')],
-  setStartOffset: ['writes', itself],
-  'records.batch': ['writes', itself],
+/** @param field the list in the request that names its partitions */
+function writeOf(field: string): CallTraits {
+  return { ...OTHER, partitions: ['writes', request => fieldOf(request, field)] }
 }
+
+/** observeCalls() throws at the import if a call is missing here. */
+export const CALL_TRAITS: Readonly<Record<string, CallTraits>> = {
+  getOffsets: READ,
+  getSize: READ,
+  findByOffset: LOOKUP,
+  findByOffsetSync: { ...READ, isFrequent: true, partitions: ['reads', (_, target) => target] },
+  findByOffsets: BATCHED_READ,
+  findByOffsetsInto: BATCHED_READ,
+  findByTimestamp: READ,
+  getOffsetForBytes: READ,
+  getTermForOffset: READ,
+  getEndOffsetForTerm: READ,
+  listExtents: READ,
+  listPartitions: SHARD_READ,
+  getCompactionInfo: BATCHED_READ,
+  getLevelingInfo: BATCHED_READ,
+  validate: OTHER,
+  listObjects: SHARD_READ,
+  getObjectStates: SHARD_READ,
+  preregisterObjects: OTHER,
+  addObjects: { ...writeOf('terms'), isFrequent: true, rowsOf: extentsOf },
+  replaceObjects: writeOf('expectedEpochs'),
+  compactObjects: writeOf('updates'),
+  commitCompaction: writeOf('updates'),
+  setStartOffset: WRITE,
+  removeTopics: OTHER,
+  'records.get': LOOKUP,
+  'records.getSync': { ...READ, isFrequent: true },
+  'records.getMany': KEYS_READ,
+  'records.hasMany': KEYS_READ,
+  'records.page': READ,
+  'records.batch': { ...WRITE, isFrequent: true, rowsOf: (_, operations) => lengthOf(operations) },
+  flush: OTHER,
+  compact: OTHER,
+  collectGarbage: OTHER,
+  checkpoint: OTHER,
+  checkpoints: OTHER,
+  deleteCheckpoint: OTHER,
+  transferLeadership: OTHER,
+  changeMembers: OTHER,
+  shipTail: OTHER,
+  sourceOf: OTHER,
+  relatives: OTHER,
+  partlyUsedSince: OTHER,
+  listPartlyUsed: SHARD_READ,
+  catchUp: OTHER,
+  readBarrier: OTHER,
+  newObjectId: { ...OTHER, isFrequent: true },
+  append: {
+    ...writeOf('batches'),
+    isFrequent: true,
+    rowsOf: request => lengthOf(fieldOf(request, 'batches')),
+  },
+  // A fetch reports its read latency itself, without its wait for appends.
+  planFetch: { ...BATCHED_READ, hasReadLatency: false },
+}
+
+export const CALL_NAMES: readonly string[] = Object.keys(CALL_TRAITS)

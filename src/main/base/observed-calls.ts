@@ -12,31 +12,13 @@
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock } from '../../shared/clock.ts'
 import { CALLS } from './channels.ts'
-import {
-  CALL_NAMES,
-  PARTITIONS_OF,
-  type PartitionsOf,
-  ROWS_OF,
-  type RowsOf,
-} from './counted-calls.ts'
+import { CALL_NAMES, CALL_TRAITS, type PartitionsOf, type RowsOf } from './counted-calls.ts'
 import type { PartitionSamples } from './partition-samples.ts'
 import { SharedThread } from './shared-thread.ts'
 import { LATENCY, OUTCOMES, type ThreadCounts } from './thread-counts.ts'
 
-/** Calls that a broker makes thousands of times a second. */
-const FREQUENT: ReadonlySet<string> = new Set([
-  ...['newObjectId', 'append', 'addObjects', 'findByOffset', 'findByOffsetSync'],
-  ...['records.get', 'records.getSync', 'records.batch'],
-])
 const TIMED_ONE_IN = 32
-/** The calls whose times are the read latency of the status page. */
-const READ_CALLS = /^(find|get|list|records\.(get|has|page))/
 const OK = OUTCOMES.indexOf('OK')
-/**
- * Calls of a single read: when memory has answered that, the call has succeeded. They share the
- * thread by themselves, which takes less time.
- */
-const LOOKUPS: ReadonlySet<string> = new Set(['findByOffset', 'records.get'])
 
 type Method = (...args: unknown[]) => unknown
 
@@ -66,6 +48,16 @@ export class ObservedCalls {
   counterOf(number: number): CallCounter | undefined {
     return this.#counts.isOn ? this.#counters[number] : undefined
   }
+
+  /** For a call of which only a part counts as read latency. @returns the argument of endRead() */
+  beginRead(): number | undefined {
+    return this.#counts.isOn ? clock.monotonicMs() : undefined
+  }
+
+  endRead(startedAt: number | undefined): void {
+    if (startedAt === undefined) return
+    this.#counts.addLatency(LATENCY.read, (clock.monotonicMs() - startedAt) / 1000)
+  }
 }
 
 /** Counts the calls of one name. */
@@ -82,14 +74,14 @@ class CallCounter {
   #untimed = 0
 
   constructor(number: number, counts: ThreadCounts) {
-    const call = CALL_NAMES[number]
+    const traits = CALL_TRAITS[CALL_NAMES[number]]
     this.#number = number
     this.#counts = counts
-    this.#untimedMax = FREQUENT.has(call) ? TIMED_ONE_IN - 1 : 0
+    this.#untimedMax = traits.isFrequent ? TIMED_ONE_IN - 1 : 0
     this.#succeeded = counts.endedWord(number, OK)
-    this.#isRead = READ_CALLS.test(call)
-    this.#rowsOf = ROWS_OF[call]
-    const [kind, partitionsOf] = PARTITIONS_OF[call] ?? []
+    this.#isRead = traits.hasReadLatency
+    this.#rowsOf = traits.rowsOf
+    const [kind, partitionsOf] = traits.partitions ?? []
     this.#samples = kind && counts.samplesOf(kind)
     this.#partitionsOf = partitionsOf
   }
@@ -176,9 +168,9 @@ export function observeCalls<T extends object>(
     const method = prototype[name] as Method
     const call = prefix + name
     const number = CALL_NAMES.indexOf(call)
-    if (number < 0) throw new Error(`${call} is missing in CALL_NAMES`)
+    if (number < 0) throw new Error(`${call} is missing in CALL_TRAITS`)
     const isSync = name.endsWith('Sync')
-    const isLookup = LOOKUPS.has(call)
+    const isLookup = CALL_TRAITS[call].isLookup === true
     // Each method has its own functions, so that V8 can inline the method into them. They do not
     // take ...args: an array for each call would make a lookup a tenth slower.
     const counted: Method = function (this: T, a, b, c, d) {

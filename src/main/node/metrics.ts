@@ -9,7 +9,7 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus, Trouble } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
-import { CALL_NAMES, ROWS_OF } from '../base/counted-calls.ts'
+import { CALL_NAMES, CALL_TRAITS } from '../base/counted-calls.ts'
 import { BUCKETS, OUTCOMES, STEP, ThreadCounts } from '../base/thread-counts.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
@@ -212,7 +212,10 @@ export class Metrics {
     )
     const rowsHelp = 'Rows of the batch calls that have succeeded'
     this.#scraped('counter', 'waymark_call_rows_total', rowsHelp, ['call'], () =>
-      Object.keys(ROWS_OF).map(call => [this.#total.rows(CALL_NAMES.indexOf(call)), call]),
+      CALL_NAMES.filter(call => CALL_TRAITS[call].rowsOf).map(call => [
+        this.#total.rows(CALL_NAMES.indexOf(call)),
+        call,
+      ]),
     )
     const readsHelp = 'Reads by where the result was found'
     this.#scraped('counter', 'waymark_reads_total', readsHelp, ['from'], () =>
