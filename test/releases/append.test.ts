@@ -75,3 +75,14 @@ test('a leader of 0.8.0 is named, and leaves an append in doubt', async t => {
   })
   assert.deepEqual(await caller.getOffsets(TP), { startOffset: 0, nextOffset: 1 })
 })
+
+test('a leader of 0.9.0 serves getProducer() and setProducer(), and uses the row', async t => {
+  const [present, old] = [await thisRelease(), await releaseOf(COMMITS['0.9.0'])]
+  if (old === undefined) return t.skip('the checkout lacks the commit of 0.9.0')
+  await using cluster = await MixedCluster.start([present, old, old], OPTIONS)
+  await leadBy(cluster, 2)
+  await cluster.node(1).setProducer(TP, { id: 7, epoch: 1, sequence: 40 })
+  await cluster.node(2).compact()
+  assert.deepEqual(await append(cluster.node(3), by(7, 1, 39), by(7, 1, 40)), ['out-of-order', 0])
+  assert.deepEqual(await cluster.node(1).getProducer(TP, 7), { epoch: 1, nextSequence: 41 })
+})

@@ -107,6 +107,8 @@ export const CALL_TRAITS: Readonly<Record<string, CallTraits>> = {
   },
   // A fetch reports its read latency itself, without its wait for appends.
   planFetch: { ...BATCHED_READ, hasReadLatency: false },
+  getProducer: READ,
+  setProducer: WRITE,
 }
 
 export const CALL_NAMES: readonly string[] = Object.keys(CALL_TRAITS)

@@ -80,6 +80,7 @@ test('an aborted signal ends every call before it does anything', async () => {
     o => store.findByOffsetsInto([TP], [0], new ExtentColumns(1), o),
     o => store.getOffsetForBytes(TP, 0, o),
     o => store.getTermForOffset(TP, 0, o),
+    o => store.getProducer(TP, 7, o),
     o => store.getEndOffsetForTerm(TP, 0, o),
     o => store.listExtents(TP, {}, o),
     o => drain(store.extents(TP, {}, o)),
