@@ -81,7 +81,11 @@ export interface Measured {
   readonly callsPerSecond: number
   /** Null at full load. */
   readonly rate: number | null
+  /** The calling threads of each node, and the most I/O threads. */
   readonly threads: number
+  readonly ioThreads: number
+  /** The cores that all nodes share. */
+  readonly cores: number
 }
 
 /** If several nodes have the same finding, the result names the one with the greatest `weight`. */
@@ -127,16 +131,16 @@ function mainThread({ mainBusy }: NodeFigures, trial: Measured): Found | false {
   if (mainBusy < BUSY) return false
   const advice =
     trial.threads === 0
-      ? 'Make the calls on attached threads: try --threads 2.'
-      : 'Spread the shards over more nodes.'
+      ? moreThreads('Make the calls on attached threads: try --threads 2.', 1, trial)
+      : withCores('Spread the shards over more nodes.', trial)
   const figure = `The main thread was busy for ${percent(mainBusy)} of the time.`
-  return { part: 'main thread', weight: mainBusy, figure, advice: withCores(advice, trial) }
+  return { part: 'main thread', weight: mainBusy, figure, advice }
 }
 
 function callingThreads({ callersBusy }: NodeFigures, trial: Measured): Found | false {
   if (callersBusy < BUSY) return false
   const figure = `The busiest calling thread was busy for ${percent(callersBusy)} of the time.`
-  const advice = withCores('Raise --threads.', trial)
+  const advice = moreThreads('Raise --threads.', trial.threads, trial)
   return { part: 'calling threads', weight: callersBusy, figure, advice }
 }
 
@@ -152,7 +156,12 @@ function worker(node: NodeFigures, trial: Measured): Found | false {
     own.length > 1
       ? 'Raise workers.'
       : 'A shard has only one worker, so create the cluster with more shards, and raise workers.'
-  return { part: 'worker', weight, figure, advice: withCores(advice, trial) }
+  return {
+    part: 'worker',
+    weight,
+    figure,
+    advice: moreThreads(advice, node.workersBusy.length, trial),
+  }
 }
 
 function hotShard({ shards }: NodeFigures, { figures }: Measured): Found | false {
@@ -219,7 +228,7 @@ function ioPool(node: NodeFigures, trial: Measured): Found | false {
   const isAtFault = isSlowed(node) ? !isBucketAtFault(node) : node.ioBusy >= BUSY
   if (wait === undefined || !isAtFault) return false
   const figure = `${wait} The I/O threads were busy for ${percent(node.ioBusy)} of the time.`
-  const advice = withCores('Raise ioThreads.max.', trial)
+  const advice = moreThreads('Raise ioThreads.max.', trial.ioThreads, trial)
   return { part: 'I/O pool', weight: node.ioBusy, figure, advice }
 }
 
@@ -293,6 +302,16 @@ function requestText({ requestMs }: NodeFigures, name: keyof ObjectStore): strin
   const ms = requestMs[name]
   if (ms === undefined) return `No ${name} of the bucket ended during the trial.`
   return `A ${name} of the bucket took ${durationText(ms)} on average.`
+}
+
+/**
+ * Gives the advice only if each node could have a core for one more thread of the busy kind.
+ * @param present the threads of that kind on one node
+ */
+function moreThreads(advice: string, present: number, trial: Measured): string {
+  const { cores, figures } = trial
+  if ((present + 1) * figures.nodes.length <= cores) return withCores(advice, trial)
+  return `More threads do not help on ${plural(cores, 'core')}. Use a machine with more cores.`
 }
 
 /** More threads help only while a core is free. */

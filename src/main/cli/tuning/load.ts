@@ -36,13 +36,15 @@ export interface LoadResult {
   /** In the order of the mix. */
   readonly calls: { kind: CallKind; perSecond: number; latencies: Latencies }[]
   readonly perSecondByShard: number[]
+  /** The rate of retention calls that had no extent to drop. */
+  readonly idleRetentionsPerSecond: number
   /** The most calls that the thread has in flight. */
   readonly callers: number
   /** The share of the time in which the thread's event loop was at work. */
   readonly busy: number
 }
 
-type Calls = Pick<Workload, CallKind | 'share' | 'callsByShard'>
+type Calls = Pick<Workload, CallKind | 'share' | 'callsByShard' | 'idleRetentions'>
 
 interface Tally {
   readonly kind: CallKind
@@ -94,6 +96,7 @@ export class Load {
     this.#nextDueAt = this.#begunAt + (this.#intervalMs ?? 0) / 2
     this.#loopUse = performance.eventLoopUtilization()
     this.#workload.callsByShard.fill(0)
+    this.#workload.idleRetentions = 0
     for (const tally of this.#tallies) {
       tally.begun = tally.ended = 0
       tally.latencies.fill(0)
@@ -111,6 +114,7 @@ export class Load {
         latencies: this.#withUnfinished(tally, now),
       })),
       perSecondByShard: this.#workload.callsByShard.map(calls => calls / seconds),
+      idleRetentionsPerSecond: this.#workload.idleRetentions / seconds,
       callers: this.#callers,
       busy: performance.eventLoopUtilization(this.#loopUse).utilization,
     }

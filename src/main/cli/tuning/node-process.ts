@@ -9,6 +9,8 @@ import { ERROR_CODES, MetastoreError } from '../../../codec/errors.ts'
 import type { StepMessage, Steps } from './trial-process.ts'
 
 const PROGRAM = fileURLToPath(new URL('./trial-process.js', import.meta.url))
+const KILLED =
+  'memory may have run out, so try fewer nodes, threads, workers or shards, or smaller memtables'
 
 export class NodeProcess {
   /** Rejects when the process has failed or ended. */
@@ -27,7 +29,8 @@ export class NodeProcess {
     this.#ended = new Promise(resolve => child.on('close', () => resolve()))
     this.failure = new Promise((_, reject) => {
       child.on('error', reject).on('close', (exitCode, signal) => {
-        const text = `a trial has ended with ${signal ?? exitCode}; set WAYMARK_DEBUG=1 to see why`
+        const advice = signal === 'SIGKILL' ? KILLED : 'set WAYMARK_DEBUG=1 to see why'
+        const text = `a node's process has ended with ${signal ?? exitCode}; ${advice}`
         reject(new MetastoreError('UNAVAILABLE', text))
       })
       child.on('message', (message: StepMessage) => {

@@ -42,6 +42,8 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
   wasBusy: boolean
   /** The trial wrote fewer rows than its memtables take under a long load. */
   isShort: boolean
+  /** The share of the retention calls that had no extent to drop, from 0 to 1. */
+  idleRetentionShare: number
   /** The highest p99 delay of the event loop among the nodes. */
   loopDelayP99Ms: number
   /** A node's peak resident memory; for a short trial, with the memtables that are not filled. */
@@ -73,6 +75,8 @@ export function resultOf(
     return { kind, perSecond, ...percentilesOf(own.map(one => one.latencies)) }
   })
   const callsPerSecond = sum(calls.map(one => one.perSecond))
+  const retentions = calls.find(({ kind }) => kind === 'retention')?.perSecond ?? 0
+  const idleRetentions = sum(loads.map(load => load.idleRetentionsPerSecond))
   const cpu = cpuUseOf(
     nodes.map(node => (network ? withoutRelays(node.cpu, network.cpu) : node.cpu)),
     Math.max(1, callsPerSecond),
@@ -92,6 +96,7 @@ export function resultOf(
     ...(rtt && replicas > 1 && { network: networkWaitOf(node, rtt) }),
   })
   const figures = { nodes: nodes.map(figuresOf), coresBusy: cpu.coresBusy }
+  const counts = { threads, ioThreads: settings.ioThreads.max, cores: nodes[0].cpu.cores }
   return {
     // A worker without a shard is not started.
     settings: { ...settings, workers: Math.min(settings.workers, settings.shards) },
@@ -99,11 +104,12 @@ export function resultOf(
     ...percentilesOf(loads.flatMap(load => load.calls.map(one => one.latencies))),
     ...{ cpuUs: cpu.allUs, mainCpuUs: cpu.byThread.main, cpuUsByThread: cpu.byThread },
     ...{ wasBusy: cpu.wasBusy, isShort: unfilledBytes > 0 },
+    idleRetentionShare: idleRetentions / (Math.max(retentions, idleRetentions) || 1),
     loopDelayP99Ms: Math.max(...nodes.map(node => node.loopDelayP99Ms)),
     memoryBytes: Math.max(...nodes.map(node => node.peakMemoryBytes)) + unfilledBytes,
     ...{ rowBytes, flushedBytes: sum(nodes.map(node => node.flushedBytes)) },
     bucketRequests: requestsOf(nodes),
-    ...verdictOf({ figures, callsPerSecond, rate, threads }),
+    ...verdictOf({ figures, callsPerSecond, rate, ...counts }),
     figures,
   }
 }

@@ -20,7 +20,8 @@ import {
 } from './set-up.ts'
 import { type Plan, type Sweep, sweep, trialCount, valuesToTry } from './sweep.ts'
 import * as report from './sweep-report.ts'
-import { requestsTable, settingsText, verdictText } from './trial-report.ts'
+import { requestsTable, settingsText, summaryOf, verdictText, warnings } from './trial-report.ts'
+import { TrialSeries } from './trial-series.ts'
 import { withTrials } from './trials.ts'
 import { type Rules, TUNED, type Tuned } from './tuned.ts'
 
@@ -42,11 +43,16 @@ export async function tune(flags: TuneFlags): Promise<void> {
   const { checks, checksText } = checksOf(request)
   const trials = setUpText(request, flags.rate === undefined ? undefined : [flags.rate])
   expectPageWritable(flags.html)
-  const result = await sweepWithProgress(request, plan, flags)
+  const series = new TrialSeries()
+  const result = await sweepWithProgress(request, plan, flags, series).catch(error => {
+    if (series.finished.length > 0) printUnfinished(series, request, flags, trials)
+    throw error
+  })
   const goal = flags.rate === undefined ? '' : ' Faster means a lower p99.'
-  const setUp = `${trials}\n${plural(flags.rounds, 'round')}, ${timeText(Date.now())}.${goal}`
+  const setUp = series.withCaveats(
+    `${trials}\n${plural(flags.rounds, 'round')}, ${timeText(Date.now())}.${goal}`,
+  )
   const config = { isBroker: request.config?.isBroker ?? false, settings: request.settingsWith({}) }
-  writeFileSync(flags.html, report.sweepPage(result, setUp, config))
   const { callsPerSecond, memoryBytes } = result.after
   const scaling = result.scaling.map(point => {
     const [callsPerSecond, predicted] = [point.callsPerSecond, point.predicted].map(countText)
@@ -73,6 +79,28 @@ export async function tune(flags: TuneFlags): Promise<void> {
     checksText,
     `The curves are in ${flags.html}.`,
   )
+  series.warnOfIdleRetention()
+  // The page comes last, so that a full disk does not lose the printed results.
+  writeFileSync(flags.html, report.sweepPage(result, setUp, config))
+}
+
+/** Prints the trials of a sweep that has ended early. Without its final check it has no advice. */
+function printUnfinished(
+  series: TrialSeries,
+  request: Request,
+  flags: TuneFlags,
+  setUp: string,
+): void {
+  const { finished: trials, failedTrial } = series
+  print(
+    flags,
+    { ...jsonHeadOf(request), trials, failedTrial },
+    series.withCaveats(setUp),
+    table(trials.map(trial => ({ trial: trial.label, ...summaryOf(trial) }))),
+    warnings(trials[0], trials),
+    'No change is advised, because the sweep is incomplete.',
+  )
+  series.warnOfIdleRetention()
 }
 
 function planOf(request: Request, flags: TuneFlags): Plan {
@@ -130,7 +158,12 @@ function checksOf({ config, metrics }: Request): { checks?: CheckAdvice; checksT
   return { checks, checksText: checkAdviceText(checks, present) }
 }
 
-function sweepWithProgress(request: Request, plan: Plan, flags: TuneFlags): Promise<Sweep> {
+function sweepWithProgress(
+  request: Request,
+  plan: Plan,
+  flags: TuneFlags,
+  series: TrialSeries,
+): Promise<Sweep> {
   const shardCounts = valuesToTry('shards', plan) as number[]
   expectPartitions(request, shardCounts, valuesToTry('threads', plan) as number[])
   const [total, present] = [trialCount(plan), request.settingsWith({})]
@@ -146,7 +179,8 @@ function sweepWithProgress(request: Request, plan: Plan, flags: TuneFlags): Prom
             process.stderr.write(`${begun}/${Math.max(begun, total)} ${label}\n`)
           }
           const settings = trialSettings(present, tuned)
-          return trials.run({ settings, threads: tuned.threads, rate: flags.rate, cores })
+          const trial = { settings, threads: tuned.threads, rate: flags.rate, cores }
+          return series.add(label, () => trials.run(trial))
         },
       }),
     )

@@ -30,7 +30,14 @@ function findings(
   { coresBusy = 0.5, ...trial }: Partial<Measured> & { coresBusy?: number } = {},
 ): string[] {
   const nodes = [changes].flat().map((one, i) => ({ ...IDLE, nodeId: i + 1, ...one }))
-  const measured = { callsPerSecond: 1000, rate: null, threads: 0, ...trial }
+  const measured = {
+    callsPerSecond: 1000,
+    rate: null,
+    threads: 0,
+    ioThreads: 2,
+    cores: 8,
+    ...trial,
+  }
   const { bottleneck, otherLimits } = verdictOf({ ...measured, figures: { nodes, coresBusy } })
   return [bottleneck, ...otherLimits].map(
     ({ part, nodeId, figure, advice }) => `${part}@${nodeId}: ${figure} ${advice}`,
@@ -111,4 +118,20 @@ test('of several nodes the busiest is named, and one that only follows has no ca
 test('more threads are not advised without a word when all cores are busy', () => {
   assert.match(findings({ mainBusy: 1 }, { coresBusy: 0.97 })[0], /needs more cores: .* 97 %/)
   assert.match(findings({ diskBusy: 1 }, { coresBusy: 0.97 })[0], /^cores@null: .* 97 %/)
+})
+
+test('no advice leads to more threads of a kind than there are cores', () => {
+  const cases: [Parameters<typeof findings>[0], threads: number, coresNeeded: number, RegExp][] = [
+    [{ callersBusy: 1 }, 2, 3, /Raise --threads/],
+    [[{ callersBusy: 1 }, {}, {}], 2, 9, /Raise --threads/],
+    [{ mainBusy: 1 }, 0, 2, /--threads 2/],
+    [{ workersBusy: [1, 1] }, 0, 3, /Raise workers/],
+    [{ slowedShare: 1, ioBusy: 1 }, 0, 3, /Raise ioThreads/],
+  ]
+  for (const [figures, threads, cores, advice] of cases) {
+    assert.match(findings(figures, { threads, cores })[0], advice)
+    const [withFewer] = findings(figures, { threads, cores: cores - 1 })
+    assert.doesNotMatch(withFewer, advice)
+    assert.match(withFewer, /a machine with more cores/)
+  }
 })
