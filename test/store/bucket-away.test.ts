@@ -47,6 +47,9 @@ class ChangingStore implements ObjectStore {
   delete(...args: Parameters<ObjectStore['delete']>): ReturnType<ObjectStore['delete']> {
     return this.#store.delete(...args)
   }
+  deleteIfMatch(...args: Parameters<MemoryObjectStore['deleteIfMatch']>) {
+    return this.#store.deleteIfMatch(...args)
+  }
 
   async otherKeys(): Promise<string[]> {
     return (await this.#other.list('')).objects.map(({ key }) => key)

@@ -14,6 +14,13 @@ const SPACE = 'test/shared/bucket/stores/directory-space.test.ts'
 
 export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
   {
+    rule: 'an abandoned attempt sends no delete',
+    file: GUARDED,
+    find: 'call.signal.throwIfAborted()',
+    replacement: '',
+    test: ['test/shared/bucket/abandoned-delete.test.ts', 'no delete follows'],
+  },
+  {
     rule: 'a restore fails at a lost tail object',
     file: WALK,
     find: 'lost?.first === this.reached + 1',

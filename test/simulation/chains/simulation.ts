@@ -48,7 +48,7 @@ export function simulateChains(seed: number, scenario: Scenario = {}): Promise<C
     const { episodes, ...settings } = { ...drawn, ...scenario }
     settings.isSolo &&= settings.nodes === 1
     settings.busyShards = Math.min(settings.busyShards, settings.shards)
-    const site = new Site(dice, settings, keepsTranscript)
+    const site = new Site(seed, dice, settings, keepsTranscript)
     site.trace(() => JSON.stringify({ episodes, ...settings }))
     const run = async (): Promise<ChainOutcome> => {
       await site.run(() => play(site, episodes))

@@ -37,7 +37,7 @@ export class Site {
   readonly #invariants = new Map<string, Invariants>()
   #defect: unknown
 
-  constructor(dice: Dice, settings: ChainSettings, keepsTranscript: boolean) {
+  constructor(seed: number, dice: Dice, settings: ChainSettings, keepsTranscript: boolean) {
     const { queue } = this
     const onDefect = this.#onDefect
     const trace = keepsTranscript ? this.transcript.trace : NO_TRACE
@@ -45,7 +45,7 @@ export class Site {
     this.dice = dice
     this.trace = trace
     this.#time = new VirtualTime(queue, dice.fork())
-    this.bucket = new Bucket(() => CREATED_AT + queue.nowMs, onDefect)
+    this.bucket = new Bucket(seed, () => CREATED_AT + queue.nowMs, onDefect)
     const machines = (): Machine[] => this.members
     this.ledger = new Ledger({ settings, queue, dice: dice.fork(), trace, machines, onDefect })
   }
