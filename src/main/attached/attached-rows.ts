@@ -9,6 +9,7 @@
  *     sees the reader and waits, or has stored a newer version that the reader sees.
  */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
+import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { noteDropped } from '../../shared/memory/dropped-memory.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
@@ -156,12 +157,13 @@ export class AttachedRows implements ShardRows {
   #takeTables(tables: NonNullable<View['tables']>): void {
     const before = this.#tables
     this.#tables = new Map()
-    this.openTables = OpenTables.of(tables, table => {
+    const handleOf = (table: TableDescription): TableHandle => {
       const handle = before.get(tableKey(table)) ?? new TableHandle(table, this.#blocks)
       this.#tables.set(handle.name, handle)
       before.delete(handle.name)
       return handle
-    })
+    }
+    this.openTables = OpenTables.of(tables, handleOf, this.facts.flushedSequence)
     this.#closeFiles(before.keys())
     for (const { memory } of before.values()) if (memory !== undefined) noteDropped(memory.memory)
   }

@@ -129,7 +129,8 @@ export class TableStore {
 
   /** The tables of a committed manifest, for reads on this thread. */
   tablesOf(owner: TableOwner, manifest: Manifest, blocks: BlockSource): OpenTables {
-    return OpenTables.of(manifest.tables, table => this.#handleOf(owner, table, blocks))
+    const { tables, lastSequence } = manifest
+    return OpenTables.of(tables, table => this.#handleOf(owner, table, blocks), lastSequence)
   }
 
   #handleOf(owner: TableOwner, table: TableDescription, blocks: BlockSource): TableHandle {

@@ -75,6 +75,7 @@ export class SharedShard implements ShardSharing {
     const { visibleSequence, generation, rebuilding, snapshotFloor, number } = this.local
     return {
       ...{ visibleSequence, generation, isRebuilding: rebuilding !== undefined, snapshotFloor },
+      flushedSequence: this.local.openTables.lastSequence,
       abandonedUpTo: this.#abandonedUpTo,
       ended: this.#ended,
       leader: this.#audience.leaderOf(number),

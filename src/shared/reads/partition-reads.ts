@@ -6,17 +6,28 @@ import { keepShape } from '../../codec/kept-shapes.ts'
 import { getU32be, keyNumber, keyTopicPartition, ROW_TYPE, TP_BYTES } from '../../codec/keys.ts'
 import { bytes, count, list, optional, struct, uuid } from '../../codec/shape.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
-import { describeTp, parseTp, partitionOf, type Read, readKeys, topicPartition } from './read.ts'
+import { type ExtentsPlace, extentsPlace } from '../memtable/extents-place.ts'
+import {
+  describeTp,
+  parseTp,
+  partitionOf,
+  type Read,
+  readEnds,
+  readKeys,
+  topicPartition,
+} from './read.ts'
 import { scanTerms, termAt, termStart } from './term-scan.ts'
 
 keepShape({ startOffset: null, nextOffset: null })
 keepShape({ sizeBytes: null, extentCount: null })
 
-export const getOffsets: Read<Uint8Array, { startOffset: number; nextOffset: number }> = {
-  args: topicPartition,
+export const getOffsets: Read<ExtentsPlace, { startOffset: number; nextOffset: number }> = {
+  args: extentsPlace,
   result: struct({ startOffset: count, nextOffset: count }),
-  run(view, tp) {
-    const { startOffset, nextOffset } = partitionOf(view, tp)
+  run(view, place) {
+    const ends = view.knownEnds(place) ?? readEnds(view, place)
+    // The ends do not tell an unknown partition from an empty one.
+    const { startOffset, nextOffset } = ends.nextOffset > 0 ? ends : partitionOf(view, place.tp)
     return { startOffset, nextOffset }
   },
 }

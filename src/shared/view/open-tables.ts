@@ -17,7 +17,7 @@ const JOINED_MAX = 16
 let lastNumber = 0
 
 export class OpenTables {
-  static readonly EMPTY: OpenTables = new OpenTables([], [])
+  static readonly EMPTY: OpenTables = new OpenTables([], [], 0)
   /** Unique on this thread; from 1 on. */
   readonly number: number = ++lastNumber
   /** Newest first. */
@@ -28,10 +28,17 @@ export class OpenTables {
   readonly runs: readonly (readonly TableHandle[])[]
   /** The tables of all runs, in that order. */
   readonly all: readonly TableHandle[]
+  /** That of the manifest: all later rows are in memtables. */
+  readonly lastSequence: number
   /** The last answer of sourcesOfRecords(): a scan asks for the same place page after page. */
   #last: { place: RecordsPlace; sources: readonly TableSource[] } | undefined
 
-  private constructor(level0: readonly TableHandle[], levels: readonly (readonly TableHandle[])[]) {
+  private constructor(
+    level0: readonly TableHandle[],
+    levels: readonly (readonly TableHandle[])[],
+    lastSequence: number,
+  ) {
+    this.lastSequence = lastSequence
     this.level0 = level0
     this.levels = levels
     this.runs = [...level0.map(table => [table]), ...levels]
@@ -42,6 +49,7 @@ export class OpenTables {
   static of(
     tables: readonly TableDescription[],
     handleOf: (table: TableDescription) => TableHandle,
+    lastSequence: number,
   ): OpenTables {
     const byLevel: TableHandle[][] = []
     for (const table of tables) {
@@ -52,6 +60,7 @@ export class OpenTables {
     return new OpenTables(
       level0,
       deeper.filter(level => level !== undefined),
+      lastSequence,
     )
   }
 

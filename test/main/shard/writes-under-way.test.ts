@@ -12,6 +12,7 @@ import { checkOptions, type MetastoreOptions } from '../../../src/main/options/o
 import { KeyCounts } from '../../../src/main/shard/key-counts.ts'
 import { WritesUnderWay } from '../../../src/main/shard/writes-under-way.ts'
 import { Call } from '../../../src/main/threads/calls.ts'
+import { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
 import { RecordsPlace } from '../../../src/shared/memtable/records-place.ts'
 import {
   compactObjectsPart,
@@ -64,7 +65,7 @@ function affected(writes: WritesUnderWay, partition: number, topicId = TOPIC): s
   const { tp, place } = routed(partition, topicId)
   const untouched = routed(99, '33333333-3333-4333-8333-333333333333')
   const ofLog = new Set([
-    writes.mayChange('getOffsets', tp),
+    writes.mayChange('getOffsets', new ExtentsPlace(tp)),
     writes.mayChange('findByTimestamp', { tp, timestamp: 0, minOffset: 0 }),
     writes.mayChange('findByOffset', { place, offset: 4 }),
     writes.mayChange('findByOffsets', [
@@ -146,7 +147,7 @@ test('beside a commit to 5000 partitions, hardly a read of another one waits', (
   const writes = new WritesUnderWay('partition')
   const written = Array.from({ length: 5000 }, (_, i) => 2 * i)
   send(writes, appendOf(written))
-  const waits = (partition: number) => writes.mayChange('getOffsets', routed(partition).tp)
+  const waits = (partition: number) => writes.mayChange('getOffsets', routed(partition).place)
   assert.ok(written.every(waits))
   assert.ok(written.filter(partition => waits(partition + 1)).length <= 5)
 })
@@ -199,7 +200,7 @@ test('only readOrder partition lets a read of a log pass a write to its own part
       writeOf(WRITE_KIND.records, out => out.raw(routed(1).tp)),
     )
     return [routed(1), routed(2)].flatMap(({ tp, place }) => [
-      !writes.mayPass('getOffsets', tp),
+      !writes.mayPass('getOffsets', new ExtentsPlace(tp)),
       !writes.mayPass('findByOffset', { place, offset: 4 }),
     ])
   }

@@ -11,7 +11,6 @@ import { test } from 'node:test'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { ROW_TYPE } from '../../../src/codec/keys.ts'
 import { extentTimestamp } from '../../../src/codec/rows.ts'
-import { formatUuid } from '../../../src/codec/uuid.ts'
 import { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
 import { rowVisits } from '../../../src/shared/memtable/row-visits.ts'
 import { runRead } from '../../../src/shared/reads/index.ts'
@@ -28,8 +27,6 @@ import {
   type Log,
   type LogRead,
   type Question,
-  replaced,
-  truncated,
 } from '../../support/model/log-history.ts'
 import {
   LAYOUTS,
@@ -40,16 +37,11 @@ import {
 } from '../../support/rows/tables.ts'
 import { compareVersions, type Version } from '../../support/rows/versions.ts'
 import { seedCount, seeds } from '../../support/seeds.ts'
-import { memtableOf, rowsOf, tpOf } from './log-rows.ts'
+import { idsOf, memtableOf, nextLog, rowsOf, tpOf } from './log-rows.ts'
 
 const PARTITIONS = 4
 const WRITES = 120
 const SEEDS = seedCount('WAYMARK_PROPERTY_RUNS', 12)
-
-function idsOf(dice: Dice, count: number): string[] {
-  const id = () => formatUuid(Uint8Array.from({ length: 16 }, () => dice.below(256)))
-  return Array.from({ length: count }, id)
-}
 
 function only<T>([answer]: (T | MetastoreError)[]): T {
   if (answer instanceof MetastoreError) throw answer
@@ -57,7 +49,7 @@ function only<T>([answer]: (T | MetastoreError)[]): T {
 }
 
 const READS: Record<LogRead, (view: ShardView, tp: Uint8Array, question: Question) => unknown> = {
-  getOffsets: (view, tp) => runRead(view, 'getOffsets', tp),
+  getOffsets: (view, tp) => runRead(view, 'getOffsets', new ExtentsPlace(tp)),
   findByOffset: (view, tp, { minOffset }) =>
     runRead(view, 'findByOffset', { place: new ExtentsPlace(tp), offset: minOffset }),
   findByTimestamp: (view, tp, question) => runRead(view, 'findByTimestamp', { tp, ...question }),
@@ -81,15 +73,6 @@ function read(view: ShardView, name: LogRead, partition: number, question: Quest
   } finally {
     view.release()
   }
-}
-
-function nextLog(log: Log | undefined, dice: Dice): Log | undefined {
-  const kind = log === undefined || log.extents.length < 2 ? 100 : dice.below(100)
-  if (log === undefined || kind >= 50) {
-    return appended(log ?? EMPTY_LOG, dice, idsOf(dice, dice.pick([1, 3, 10, 70])))
-  }
-  if (kind < 3) return undefined
-  return kind < 18 ? truncated(log, dice) : replaced(log, dice, idsOf(dice, 2))
 }
 
 /** @param parts newest first: two memtables, two tables of level 0, and levels */

@@ -3,9 +3,17 @@ import assert from 'node:assert/strict'
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
 import { encodeExtent, encodePartition } from '../../../src/codec/rows.ts'
-import { uuidBytes } from '../../../src/codec/uuid.ts'
+import { formatUuid, uuidBytes } from '../../../src/codec/uuid.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
-import { type Log, sizeOf } from '../../support/model/log-history.ts'
+import type { Dice } from '../../support/dice.ts'
+import {
+  appended,
+  EMPTY_LOG,
+  type Log,
+  replaced,
+  sizeOf,
+  truncated,
+} from '../../support/model/log-history.ts'
 import { topicPartition } from '../../support/rows/row-keys.ts'
 import type { Version } from '../../support/rows/versions.ts'
 
@@ -51,8 +59,27 @@ export function rowsOf(
 /** @param versions in the order of their sequences */
 export function memtableOf(versions: readonly Version[]): Memtable {
   const memtable = new Memtable(new SharedArrayBuffer(65_536 + 256 * versions.length))
+  insertAll(memtable, versions)
+  return memtable
+}
+
+export function insertAll(memtable: Memtable, versions: readonly Version[]): void {
   for (const { key, sequence, isDelete, value } of versions) {
     assert.ok(memtable.insert(key, 0, key.length, sequence, isDelete, value, 0, value.length))
   }
-  return memtable
+}
+
+export function idsOf(dice: Dice, count: number): string[] {
+  const id = () => formatUuid(Uint8Array.from({ length: 16 }, () => dice.below(256)))
+  return Array.from({ length: count }, id)
+}
+
+/** The log after a random write. Undefined: the partition is removed. */
+export function nextLog(log: Log | undefined, dice: Dice): Log | undefined {
+  const kind = log === undefined || log.extents.length < 2 ? 100 : dice.below(100)
+  if (log === undefined || kind >= 50) {
+    return appended(log ?? EMPTY_LOG, dice, idsOf(dice, dice.pick([1, 3, 10, 70])))
+  }
+  if (kind < 3) return undefined
+  return kind < 18 ? truncated(log, dice) : replaced(log, dice, idsOf(dice, 2))
 }

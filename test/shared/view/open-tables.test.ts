@@ -20,7 +20,7 @@ function sourcesOf(...ranges: [level: number, from: number, to: number][]): numb
   )
   const handleOf = (description: TableDescription): TableHandle =>
     ({ description, mayHoldPrefix: () => true, isPast: () => false }) as unknown as TableHandle
-  return OpenTables.of(descriptions, handleOf)
+  return OpenTables.of(descriptions, handleOf, 0)
     .sourcesOfRecords(place)
     .map(source => [source].flat().map(({ description }) => descriptions.indexOf(description)))
 }

@@ -44,7 +44,8 @@ function readsOf(shard: CountedShard, size: number, kept: number): Record<string
     assert.deepEqual([page.anomalies, page.extentCount], [[], kept])
   }
   return {
-    getOffsets: () => assert.equal(shard.read('getOffsets', tp).nextOffset, (size + kept) * 10),
+    getOffsets: () =>
+      assert.equal(shard.read('getOffsets', new ExtentsPlace(tp)).nextOffset, (size + kept) * 10),
     findByOffset: findsFirst(() => {
       return shard.read('findByOffset', { place: new ExtentsPlace(tp), offset: size * 5 })
     }),
@@ -128,7 +129,8 @@ for (const home of HOMES) {
       const all = { minOffset: 0, maxOffset: 2 ** 52, limit: 9, reverse: false }
       const spec = { tp, tombstoneRemovalBound: 0, minExtentBytes: 101, maxRangeBytes: 200 }
       return costsOf(shard, {
-        getOffsets: () => assert.equal(shard.read('getOffsets', tp).nextOffset, size * 20),
+        getOffsets: () =>
+          assert.equal(shard.read('getOffsets', new ExtentsPlace(tp)).nextOffset, size * 20),
         listExtents: () => {
           const { extents } = shard.read('listExtents', { ...all, tp, includeObject: false })
           assert.deepEqual(

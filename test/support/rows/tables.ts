@@ -91,13 +91,17 @@ export function tableOf(versions: readonly Version[], options: TableOptions = {}
 }
 
 /** @param handles by level; level 0 newest first, the others by key */
-export function tablesOf(handles: readonly TableHandle[]): OpenTables {
+export function tablesOf(handles: readonly TableHandle[], lastSequence = Infinity): OpenTables {
   const byDescription = new Map(handles.map(handle => [handle.description, handle]))
-  return OpenTables.of([...byDescription.keys()], description => {
-    const handle = byDescription.get(description)
-    if (handle === undefined) throw new Error('a table without a handle')
-    return handle
-  })
+  return OpenTables.of(
+    [...byDescription.keys()],
+    description => {
+      const handle = byDescription.get(description)
+      if (handle === undefined) throw new Error('a table without a handle')
+      return handle
+    },
+    lastSequence,
+  )
 }
 
 /** Versions of a level in up to `count` tables; those of one key stay together. */

@@ -1,0 +1,84 @@
+/**
+ * Brings the ends of a log that its place remembers (extents-place.ts) up to a later sequence. That
+ * takes a look at the last extent in each memtable, and reads no table.
+ *
+ * Invariants
+ *  1. An append adds extents from the log's next offset on. The first append, and every other
+ *     change of a log, writes or deletes the partition's row.
+ *  2. The memtables have all rows above the manifest's last sequence. The sequences of its tables
+ *     would not tell that, because a compaction drops deletes.
+ *  3. A place that outlives its read belongs to a calling thread, which sees only committed rows.
+ *     So its ends stay true for their sequence after a rebuild or a failover.
+ *
+ * Memory order: all rows of the reader's snapshot come before its loads (row-nodes.ts). A later row
+ * that it happens to see is skipped, or makes it give up.
+ */
+import { KeyBuilder } from '../../codec/keys.ts'
+import { lastOffsetAt } from '../../codec/located-extent.ts'
+import type { ExtentHints } from '../memtable/extent-hints.ts'
+import type { ExtentsPlace, LogEnds } from '../memtable/extents-place.ts'
+import type { Memtable } from '../memtable/memtable.ts'
+import { isNewestPut, numberKey, numberValueStart, SearchKey } from '../memtable/row-nodes.ts'
+import { rowVisits } from '../memtable/row-visits.ts'
+
+/** Scratch; lookups never nest. */
+const keys = new KeyBuilder()
+const search = new SearchKey()
+const before = new SearchKey()
+
+/**
+ * @param memtables newest first, with all rows above `flushedSequence`
+ * @returns the place's own object, which later calls change; undefined if only the rows can tell
+ */
+export function knownEnds(
+  memtables: readonly Memtable[],
+  flushedSequence: number,
+  place: ExtentsPlace,
+  sequence: number,
+): LogEnds | undefined {
+  const { ends } = place
+  if (ends === undefined || ends.sequence === sequence) return ends
+  if (ends.sequence > sequence || ends.sequence < flushedSequence) return undefined
+  let { nextOffset } = ends
+  let hints: ExtentHints | undefined
+  for (let at = 0; at < memtables.length; at++) {
+    const memtable = memtables[at]
+    if (memtable.rowCount === 0) continue
+    if (hasRowAfter(memtable, place, ends.sequence, sequence)) return undefined
+    hints = hints === undefined ? place : hints.older
+    if (hints.isAbove(memtable, place, Number.MAX_SAFE_INTEGER, sequence)) continue
+    const { atomics: words, data } = memtable.arena
+    const node = lastVisible(memtable, hints.list, sequence)
+    if (node === 0 || numberKey(words, node) < nextOffset) continue
+    // A partition that was removed and made again has older rows behind its end.
+    const isAppend =
+      isNewestPut(words, node, sequence) && memtable.nodes.sequenceOf(node) > ends.sequence
+    if (!isAppend) return undefined
+    nextOffset = lastOffsetAt(data, numberValueStart(node)) + 1
+  }
+  ends.nextOffset = nextOffset
+  ends.sequence = sequence
+  return ends
+}
+
+/** Whether the partition's row has a version in (after, sequence]. */
+function hasRowAfter(
+  memtable: Memtable,
+  place: ExtentsPlace,
+  after: number,
+  sequence: number,
+): boolean {
+  if (memtable.partitionSequence <= after) return false
+  const row = memtable.find(keys.partition(place.tp), sequence, search)
+  return row !== 0 && memtable.nodes.sequenceOf(row) > after
+}
+
+/** The oldest version of the last key that a snapshot has in a list of extents; or 0. */
+function lastVisible(memtable: Memtable, list: number, sequence: number): number {
+  let node = memtable.lastNode(list)
+  while (node !== 0 && memtable.nodes.sequenceOf(node) > sequence) {
+    rowVisits.add()
+    node = memtable.seekBefore(list, before.setNumber(numberKey(memtable.arena.atomics, node)))
+  }
+  return node
+}
