@@ -28,6 +28,7 @@ import { START_MUTANTS } from './rules/starts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
+import { WAIT_MUTANTS } from './rules/waits.ts'
 
 export const CATALOGUE: readonly Mutant[] = [
   ...SYNC_MUTANTS,
@@ -57,4 +58,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CHAINED_FAULT_MUTANTS,
   ...COMMIT_SHORTCUT_MUTANTS,
   ...APPEND_MUTANTS,
+  ...WAIT_MUTANTS,
 ]

@@ -1,14 +1,22 @@
 /** Lookups of many offsets in a call: checks and routes their rows for batch-lookups.ts. */
-import type { ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
+import type { BatchReadOptions, ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
 import { WINDOW } from '../../shared/view/lookup-batch.ts'
-import { checkArray, checkNumber, checkObject, isNumber } from '../base/checks.ts'
+import {
+  checkArray,
+  checkBoolean,
+  checkEach,
+  checkNumber,
+  checkObject,
+  isNumber,
+} from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { type BatchHere, BatchLookups } from '../shard/batch-lookups.ts'
 import { within } from '../threads/call-limits.ts'
 import { ExtentColumns } from './extent-columns.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import { type ApiShard, loadAhead, type RoutedPartition, type Router } from './router.ts'
+import { BATCH_FIELDS, type ShardQueries } from './shard-queries.ts'
 
 export interface OffsetQuery {
   topicPartition: TopicPartition
@@ -40,7 +48,8 @@ export class OffsetBatches {
     this.#consistencies = consistencies
   }
 
-  async find(queries: readonly OffsetQuery[], o: ReadOptions | undefined): Promise<Answer[]> {
+  async find(queries: readonly OffsetQuery[], o: BatchReadOptions | undefined): Promise<Answer[]> {
+    checkBoolean(o?.partial ?? false, 'partial')
     const { length } = checkArray(queries, 'queries')
     const batch = this.#lookups.take(length)
     for (let row = 0; row < length; row++) {
@@ -51,10 +60,25 @@ export class OffsetBatches {
     }
     const found: Answer[] = new Array(length)
     batch.answerAs(found)
-    const rest = this.#run(batch, length, o)
+    const rest = this.#run(batch, length, o, BATCH_FIELDS)
     if (rest !== undefined) await rest
     this.#lookups.giveBack(batch)
     return found
+  }
+
+  /** As find(), with a read for each shard, so that one can fail alone. */
+  async findByShard(
+    shards: ShardQueries,
+    queries: readonly OffsetQuery[],
+    o: BatchReadOptions,
+  ): Promise<Answer[]> {
+    const routed = checkEach(queries, 'queries', (query, field) => {
+      const { shard, place } = this.#check(query, field)
+      return { shard, args: { place, offset: query.offset } }
+    })
+    return await shards.askEach(routed, o, async (shard, args, limits) =>
+      shard.read('findByOffsets', args, undefined, o.consistency, limits),
+    )
   }
 
   #check(query: OffsetQuery, field: string): RoutedPartition {
@@ -84,7 +108,7 @@ export class OffsetBatches {
       batch.set(row, routed.shard, routed.place, offset)
     }
     batch.answerInto(columns, idWordsOf(columns))
-    const rest = this.#run(batch, length, o)
+    const rest = this.#run(batch, length, o, READ_FIELDS)
     if (rest !== undefined) {
       waiting.add(columns)
       try {
@@ -100,9 +124,14 @@ export class OffsetBatches {
   }
 
   /** @returns undefined if all rows have their answers */
-  #run(batch: BatchHere, length: number, o: ReadOptions | undefined): Promise<unknown> | undefined {
+  #run(
+    batch: BatchHere,
+    length: number,
+    o: ReadOptions | undefined,
+    known: ReadonlySet<string>,
+  ): Promise<unknown> | undefined {
     this.#engine.expectOpen()
-    const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
+    const limits = checkReadOptions(o, known, this.#consistencies)
     const terms = { sequence: undefined, consistency: o?.consistency, limits }
     const rest = this.#lookups.run(batch, length, terms)
     return rest && within(limits, rest)

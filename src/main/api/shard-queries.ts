@@ -1,8 +1,17 @@
 /** Reads with a query for each of many partitions, which may be in any shards. */
-import type { ReadOptions } from '../../api.ts'
+import type { BatchReadOptions } from '../../api.ts'
+import { MetastoreError } from '../../codec/errors.ts'
+import { checkBoolean } from '../base/checks.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import type { ApiShard } from './router.ts'
+
+export const BATCH_FIELDS: ReadonlySet<string> = new Set([...READ_FIELDS, 'partial'])
+
+/** Whether `partial: true` makes the error a result. Other errors reject the whole call. */
+export function isRetryable(error: unknown): error is MetastoreError {
+  return error instanceof MetastoreError && error.retryable
+}
 
 export class ShardQueries {
   readonly #shards: readonly ApiShard[]
@@ -31,10 +40,11 @@ export class ShardQueries {
    */
   async askEach<Query, Result>(
     queries: readonly { shard: number; args: Query }[],
-    options: ReadOptions | undefined,
+    options: BatchReadOptions | undefined,
     ask: (shard: ApiShard, args: Query[], limits: CallLimits | undefined) => Promise<Result[]>,
-  ): Promise<Result[]> {
-    const limits = checkReadOptions(options, READ_FIELDS, this.#consistencies)
+  ): Promise<(Result | MetastoreError)[]> {
+    const limits = checkReadOptions(options, BATCH_FIELDS, this.#consistencies)
+    const isPartial = checkBoolean(options?.partial ?? false, 'partial')
     const shards = this.openShards()
     const byShard = new Map<number, number[]>()
     for (const [i, { shard }] of queries.entries()) {
@@ -42,13 +52,25 @@ export class ShardQueries {
       if (positions === undefined) byShard.set(shard, [i])
       else positions.push(i)
     }
-    const results: Result[] = new Array(queries.length)
+    const results: (Result | MetastoreError)[] = new Array(queries.length)
+    const asResult = (error: unknown): MetastoreError => {
+      if (isPartial && isRetryable(error) && !options?.signal?.aborted) return error
+      throw error
+    }
     const reads = [...byShard].map(async ([shard, positions]) => {
       const args = positions.map(position => queries[position].args)
-      const answers = await ask(shards[shard], args, limits)
+      const answers = await ask(shards[shard], args, limits).catch(error =>
+        args.map(() => asResult(error)),
+      )
       for (const [i, position] of positions.entries()) results[position] = answers[i]
     })
-    await within(limits, Promise.all(reads))
-    return results
+    try {
+      await within(limits, Promise.all(reads))
+      return results
+    } catch (error) {
+      const timedOut = asResult(error)
+      // The caller gets a copy, which late responses do not change.
+      return Array.from(results, result => result ?? timedOut)
+    }
   }
 }

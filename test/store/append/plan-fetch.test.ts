@@ -187,6 +187,30 @@ test('a wait ends with its time, with an error, or with its signal', async () =>
   assert.deepEqual([isWatched(store), engineOf(store).waits.count], [false, 0])
 })
 
+test('a fetch waits only while an append can add to it', async () => {
+  await using own = await openStore()
+  const { store } = own
+  await append(store, {})
+  const never = { ...LONG, minBytes: 1_000_000 }
+  const fetchAll = () => [
+    store.planFetch([{ ...at(0), maxBytes: 20 }], never),
+    store.planFetch([at(0)], { ...never, maxBytes: 20 }),
+    store.planFetch([{ ...at(1), maxBytes: 0 }], never),
+    store.planFetch([at(0)], never),
+  ]
+  const countsOf = async (fetches: ReturnType<typeof fetchAll>) =>
+    (await Promise.all(fetches)).map(plans => basesOf(plans)[0].length)
+  const waiting = fetchAll()
+  const withRoom = store.planFetch([{ ...at(0), maxBytes: 1 }, at(0, OTHER)], never)
+  await until(() => engineOf(store).waits.count === 5)
+  const apart = Array.from({ length: 10_000 }, (_, i) => ({ position: 20 * i }))
+  await store.append(requestOf(await store.newObjectId(TP), apart))
+  assert.deepEqual(await countsOf(waiting), [2, 2, 1, 10_000])
+  assert.deepEqual(await countsOf(fetchAll()), [2, 2, 1, 10_000])
+  await append(store, { topicPartition: OTHER, sizeBytes: 1_000_000 })
+  assert.deepEqual(basesOf(await withRoom), [[0], [0]])
+})
+
 test('an append between the read of a fetch and its wait is not missed', async () => {
   await using own = await openStore({ readPath: 'worker' })
   const { store } = own
@@ -309,6 +333,13 @@ test('a read replica waits for appends in a tail and in a manifest', async t => 
     assert.deepEqual(basesOf(await waiting), [[offset]])
     if (offset === 0) assert.equal(reads.callCount(), 1, 'a tail wakes only its partitions')
   }
+  await append(store, {})
+  assert.deepEqual(basesOf(await replica.planFetch([at(9)], { waitMs: 1 })), ['OUT_OF_RANGE'])
+  const ahead = replica.planFetch([at(3)], LONG)
+  await append(store, {})
+  await store.shipTail()
+  await replica.refresh()
+  assert.deepEqual(basesOf(await ahead), [[3]], 'it waits for an offset that it lacks')
   await replica.close()
   assert.deepEqual(basesOf(await idle), [[]])
 })
