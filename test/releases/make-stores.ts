@@ -38,6 +38,7 @@ try {
   if (!existsSync(release)) build(commit, release)
   const names = ['closed', 'killed', 'bucket', 'cluster', 'level']
   if (version === '0.1.0') names.push('tables')
+  if (existsSync(join(release, 'src/main/api/plan-fetch.ts'))) names.push('producers')
   if (existsSync(join(release, 'broker'))) names.push('broker', 'topics', 'expiry')
   if (existsSync(join(release, 'broker/src/transactions'))) names.push('transactions')
   mkdirSync(join(STORES, version), { recursive: true })

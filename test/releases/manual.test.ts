@@ -1,5 +1,5 @@
 /**
- * Goal: the programs and configs of 0.5.0 to 0.8.0 mean the same to this release.
+ * Goal: the programs and configs of 0.5.0 to 0.9.0 mean the same to this release.
  * Method: the programs of a release's manual run with this package, and must print what their
  * pages say. Both releases read its configs, and every value that it found must be found again.
  * @slow
@@ -26,6 +26,7 @@ const checkouts = {
   '0.6.0': await checkoutOf(COMMITS['0.6.0']),
   '0.7.0': await checkoutOf(COMMITS['0.7.0']),
   '0.8.0': await checkoutOf(COMMITS['0.8.0']),
+  '0.9.0': await checkoutOf(COMMITS['0.9.0']),
 }
 const directory = await temporaryDirectory()
 after(() => rmSync(directory, { recursive: true }))
@@ -151,6 +152,7 @@ for (const [version, brokerConfigs] of [
   ['0.6.0', 9],
   ['0.7.0', 10],
   ['0.8.0', 10],
+  ['0.9.0', 10],
 ] as const) {
   const checkout = checkouts[version] ?? ''
   const skip = checkout === '' && `the checkout lacks the git history of ${version}`

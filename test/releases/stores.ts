@@ -11,6 +11,7 @@ import type { MetastoreOptions } from '../../src/index.ts'
 import { clock } from '../../src/shared/clock.ts'
 import { REAL_CLOCK } from '../support/mock-clock.ts'
 import { directoryInMemory } from '../support/temporary-directory.ts'
+import type { Appended } from './producer-workload.ts'
 import type { Repeatable } from './workload.ts'
 
 export const ROOT: string = join(import.meta.dirname, '../../..')
@@ -36,6 +37,8 @@ export interface Facts {
   }
   /** `node-1` to `node-3` and their `bucket`. Node 3 once got a snapshot, and is behind again. */
   cluster: NodeFacts
+  /** `node` and `bucket` after idempotent appends and a kill; from version 0.9.0 on. */
+  producers: { clusterId: string; writtenAt: number; plan: unknown; last: Appended[] }
   /** A small `bucket` of full-tables.ts; only of version 0.1.0. */
   tables: { rows: number }
   /** `level`, the location of a WaymarkLevel. */

@@ -14,6 +14,7 @@ import type { MetastoreOptions, RestorePoint } from '../../src/index.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { readMessages, writeMessages } from './broker-workload.ts'
 import { writeFullTables } from './full-tables.ts'
+import { readPlan, writeProducers } from './producer-workload.ts'
 import { CHECKPOINT, CLUSTER_ID, type Facts, optionsIn } from './stores.ts'
 import { readAnswers, writeRound } from './workload.ts'
 
@@ -131,6 +132,13 @@ const WRITERS: { [Name in keyof Facts]: () => Promise<Facts[Name]> } = {
     await again.close()
     await first.flush()
     return await finish(first, 4)
+  },
+
+  async producers() {
+    const store = await open('node', { tailIntervalMs: 100 })
+    const last = await writeProducers(store)
+    await shipped(store)
+    return { clusterId: store.clusterId, writtenAt: Date.now(), plan: await readPlan(store), last }
   },
 
   async tables() {

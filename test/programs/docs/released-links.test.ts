@@ -1,7 +1,7 @@
 /**
  * Goal: the pages and sections that a released version names in its messages, alerts, deployment
  * files and comments still exist, because its users follow those references into the newest manual.
- * Method: a list of all such references in 0.5.0 to 0.8.0. A page that is named
+ * Method: a list of all such references in 0.5.0 to 0.9.0. A page that is named
  * for a topic which has moved keeps an anchor, with a link to the new place.
  * To rename one of these headings, keep its old anchor beside it as `<a id="old-name"></a>`.
  */
@@ -43,7 +43,7 @@ const NAMED: Record<string, readonly string[]> = {
   'run/restore.md': [],
   'run/sizing.md': ['measure-your-machine', 'add-network-latency', 'read-the-bottleneck'],
   'run/upgrade-older.md': [],
-  'run/upgrade.md': ['from-010'],
+  'run/upgrade.md': ['from-010', 'from-070', 'from-080-or-070'],
   'store/calls.md': [],
   'store/errors.md': [],
   'store/guide.md': [],
