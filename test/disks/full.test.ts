@@ -66,3 +66,19 @@ for (const lack of ['bytes', 'inodes'] as const) {
     )
   }
 }
+
+testOnDisks(
+  "a closed store with durability 'os' opens with less free space than its last run wrote",
+  async machine => {
+    const disk = await machine.disk({ mib: 400 })
+    const options = { durability: 'os', shards: 1, memtableBytesMax: 256 * MIB } as const
+    const all = await machine.optionsFor([disk], options)
+    const nodes = await machine.process().open(...all)
+    // The earlier segments take 63 MiB. The newest stays below half, so it has no successor's file.
+    await nodes.write((90 * MIB) / (10 * WRITE_BYTES), 10 * WRITE_BYTES)
+    await nodes.store(1, 'close')
+    await disk.leaveFree(9 * MIB)
+    await (await nodes.open(...all)).expectAllWrites()
+  },
+  ['btrfs'],
+)

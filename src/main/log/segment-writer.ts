@@ -151,6 +151,7 @@ export class SegmentWriter {
     round.length = at + sizeBytes
     round.lastTicket = ++this.lastTicket
     segment.end += sizeBytes
+    segment.lastAppendStart = appendStart
     this.pendingBytes += sizeBytes
     return round.start + at
   }

@@ -26,6 +26,8 @@ export class Segment {
   end = 0
   /** Bytes before this offset were on disk when the log was opened or the segment created. */
   syncedEnd = 0
+  /** Where the records begin that the next recovery would write again. */
+  lastAppendStart = 0
   /** Rounds that were written behind `syncedEnd`. */
   rounds = 0
   /** Undefined if its file cannot be used again. */
@@ -83,6 +85,7 @@ export function newSegment(
   segment.startBytes = startBytes
   segment.end = startBytes
   segment.syncedEnd = startBytes
+  segment.lastAppendStart = startBytes
   return segment
 }
 

@@ -327,9 +327,24 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
     test: ['test/main/log/crash.test.ts', 'after any crash a prefix that holds all that was'],
   },
   {
+    rule: 'no closing record follows a failed sync of close()',
+    file: 'src/main/log/disk-log.ts',
+    find: "if (this.#options.durability === 'os') await settled(done => file.sync(done))",
+    replacement:
+      "if (this.#options.durability === 'os') await settled(done => file.sync(done)).catch(() => {})",
+    test: ['test/main/log/closing-record.test.ts', 'a failure at any step'],
+  },
+  {
+    rule: 'no closing record follows an earlier failure',
+    file: 'src/main/log/disk-log.ts',
+    find: 'const isWhole = this.#fatal === null &&',
+    replacement: 'const isWhole =',
+    test: ['test/main/log/closing-record.test.ts', 'an earlier failed sync'],
+  },
+  {
     rule: "with 'os', close() syncs the log",
     file: 'src/main/log/disk-log.ts',
-    find: 'await settled(done => file.sync(done)).catch(() => undefined)',
+    find: "if (this.#options.durability === 'os') await settled(done => file.sync(done))",
     replacement: '',
     test: ['test/main/log/disk-log.test.ts', "durability 'os' syncs no round, only what"],
   },
