@@ -83,6 +83,13 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     test: [FULL_DISKS, 'a burst that is larger than the disk'],
   },
   {
+    rule: 'a full disk drops no cached table while the bucket is down',
+    file: 'src/main/cluster/cache-yield.ts',
+    find: "check.status === 'fulfilled' &&",
+    replacement: 'check &&',
+    test: [FULL_DISKS, 'keeps its cache while'],
+  },
+  {
     rule: 'a full disk drops cached tables',
     file: 'src/main/cluster/cluster-node.ts',
     find: 'options.storage.tables.cache.yieldSpace(sizeBytes)',

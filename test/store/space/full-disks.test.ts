@@ -191,3 +191,24 @@ test('a cache that has filled the disk gives way to the log', () =>
     assert.deepEqual(await burst(site, site.members[0], 1, 2 * SEGMENT_BYTES), ['done'])
     assert.ok(cache.evictions > 0)
   }))
+
+for (const nodes of [1, 3]) {
+  test(`a full node of ${nodes} keeps its cache while the bucket is down`, () =>
+    play({ nodes, cacheBytesMax: 2 ** 32 }, async site => {
+      const { members } = site
+      const { cache } = (members[0].open as Engine).threads.tables
+      await burst(site, members[0], 20)
+      await site.call(members[0], 'flush()', engine => engine.flush(undefined))
+      await site.pass(1000)
+      const { sizeBytes } = cache
+      assert.ok(sizeBytes > 0)
+      shrink(members.slice(0, 1))
+      for (const { bucket } of members) bucket.setOutage('all')
+      site.ledger.goOn()
+      await site.until(() => (members[0].open?.disk.isFull ? undefined : 'not full'))
+      await pauseWriters(site)
+      await site.pass(10_000)
+      assert.deepEqual([cache.sizeBytes, cache.evictions], [sizeBytes, 0])
+      setOutage(site, false)
+    }))
+}
