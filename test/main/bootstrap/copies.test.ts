@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { cp, rename, rm, symlink } from 'node:fs/promises'
+import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import { type ClusterOptions, Metastore, type MetastoreOptions } from '../../../src/index.ts'
@@ -103,17 +104,22 @@ test('takeOver opens a clone that was recognized', async () => {
   await open('clone', { takeOver: true })
 })
 
-test("a member's clone on another machine is refused while the original responds", async () => {
-  const [port, otherPort] = await freePorts(2)
-  const cluster = onlyMember(port)
-  const original = await open('data', { cluster })
-  await makeClone(`another-machine:${join(root, 'clone')}`)
-  const elsewhere = { cluster: { ...cluster, listen: { host, port: otherPort } } }
-  const message = new RegExp(`is a copy .* and responds at ${host}:${port}`)
-  await assert.rejects(open('clone', elsewhere), { code: 'CONFLICT', message })
-  await original.close({ abrupt: true })
-  await open('clone', { cluster })
-})
+for (const [where, hostName] of [
+  ['on another machine', 'another-machine'],
+  ['with the same host name and path', hostname()],
+]) {
+  test(`a member's clone ${where} is refused while the original responds`, async () => {
+    const [port, otherPort] = await freePorts(2)
+    const cluster = onlyMember(port)
+    const original = await open('data', { cluster })
+    await makeClone(`${hostName}:${join(root, 'clone')}`)
+    const elsewhere = { cluster: { ...cluster, listen: { host, port: otherPort } } }
+    const message = new RegExp(`is a copy .* and responds at ${host}:${port}`)
+    await assert.rejects(open('clone', elsewhere), { code: 'CONFLICT', message })
+    await original.close({ abrupt: true })
+    await open('clone', { cluster })
+  })
+}
 
 test('a volume that was moved after a crash opens, with a warning', async () => {
   const first = await open('data')

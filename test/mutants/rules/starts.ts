@@ -78,7 +78,14 @@ export const START_MUTANTS: readonly Mutant[] = [
     file: 'src/main/bootstrap/copies.ts',
     find: 'return isRunning ?',
     replacement: 'return false ?',
-    test: ['test/main/bootstrap/copies.test.ts', 'clone on another machine is refused'],
+    test: ['test/main/bootstrap/copies.test.ts', 'on another machine'],
+  },
+  {
+    rule: "a clone with its original's host name and path is refused",
+    file: 'src/main/bootstrap/copies.ts',
+    find: 'const original = last &&',
+    replacement: 'const original = last && openElsewhere(start, node) &&',
+    test: ['test/main/bootstrap/copies.test.ts', 'with the same host name'],
   },
   {
     rule: 'another path to the same dataDir is no clone',
