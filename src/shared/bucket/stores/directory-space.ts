@@ -7,6 +7,7 @@
  */
 import { statfsSync } from 'node:fs'
 import { clock } from '../../clock.ts'
+import { blockBytesOf, type DiskFigures } from '../../system/free-space.ts'
 
 const MIB = 1024 * 1024
 /** The reserve is this part of the disk, within bounds. It is at most a quarter of a tiny disk. */
@@ -16,9 +17,6 @@ const AMPLE = { bytes: 1024 * MIB, files: 64 * 1024 }
 const UNCHECKED = { bytes: 64 * MIB, ms: 1000 }
 /** A small object takes at least a block. */
 const FILE_BYTES_MIN = 4096
-
-/** The fields of statfs(2). */
-export type DiskFigures = Record<'bsize' | 'blocks' | 'bavail' | 'files' | 'ffree', number>
 
 export class DirectorySpace {
   readonly #root: string
@@ -58,12 +56,12 @@ export class DirectorySpace {
       // Not every system has the call, and the put itself reports a broken disk.
       return { bytes: Infinity, files: Infinity }
     }
-    const { bsize, blocks, bavail, files, ffree } = disk
-    const total = blocks * bsize
+    const { blocks, bavail, files, ffree } = disk
+    const total = blocks * blockBytesOf(disk)
     const bytesMin = Math.min(RESERVE.bytesMin, total / 4)
     const reserve = Math.min(RESERVE.bytesMax, Math.max(bytesMin, total * RESERVE.part))
     return {
-      bytes: blocks > 0 ? bavail * bsize - reserve : Infinity,
+      bytes: blocks > 0 ? bavail * blockBytesOf(disk) - reserve : Infinity,
       files: files > 0 ? ffree - Math.min(RESERVE.filesMax, files / 4) : Infinity,
     }
   }

@@ -7,11 +7,9 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Metastore, type ObjectStore } from '../../../../src/index.ts'
-import {
-  DirectorySpace,
-  type DiskFigures,
-} from '../../../../src/shared/bucket/stores/directory-space.ts'
+import { DirectorySpace } from '../../../../src/shared/bucket/stores/directory-space.ts'
 import { clock } from '../../../../src/shared/clock.ts'
+import type { DiskFigures } from '../../../../src/shared/system/free-space.ts'
 import { smallBucket } from '../../../support/small-bucket.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
@@ -117,4 +115,9 @@ test('a bucket that objects have filled is emptied, also if it then takes no put
   bucket.fail({ method: 'put' })
   await store.collectGarbage()
   assert.deepEqual(await bucket.storedKeys('object/'), [])
+})
+
+test('the reserve is counted in frsize, where that differs from bsize', () => {
+  const figures = { ...disk(GIB, 17 * MIB), bsize: 256, frsize: 1 }
+  assert.deepEqual([admits(figures, MIB), admits(figures, MIB + 1)], [true, false])
 })
