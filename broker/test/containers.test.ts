@@ -8,6 +8,7 @@ import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { makeThrowawayDirectory } from '../../src/shared/files/temporary-directory.ts'
+import { runtimeBytes } from '../../src/shared/system/memory-limit.ts'
 import { isThrowaway } from '../../src/shared/system/throwaway.ts'
 import { freePorts } from '../../test/support/free-ports.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
@@ -21,7 +22,7 @@ const MIB = 1024 * 1024
 
 test('the advised memoryBytesMax is the greatest that fits', () => {
   const warningOf = (mib: number, limitMib: number, given = {}): string | undefined =>
-    memoryWarning(mib * MIB, sharesOf(mib * MIB, given), limitMib * MIB)
+    memoryWarning(mib * MIB, sharesOf(mib * MIB, given), { metastore: 1 }, limitMib * MIB)
   for (const limitMib of [400, 512, 1024, 1700]) {
     const mib = Number(/\((\d+) MiB\)$/.exec(warningOf(1024, limitMib) ?? '')?.[1])
     assert.equal(warningOf(mib, limitMib), undefined)
@@ -30,6 +31,33 @@ test('the advised memoryBytesMax is the greatest that fits', () => {
   assert.equal(warningOf(1024, 2048), undefined)
   assert.match(warningOf(1024, 2048, { cacheBytesMax: 4096 * MIB }) ?? '', /without cacheBytesMax/)
   assert.match(warningOf(64, 256) ?? '', /even the least memoryBytesMax/)
+})
+
+test('the workers of both stores count, and the advised settings fit', () => {
+  const warningOf = (bytes: number, workers: object, limitMib: number): string | undefined =>
+    memoryWarning(bytes, sharesOf(bytes), workers, limitMib * MIB)
+  for (const workers of [{ metastore: 64 }, { metastore: 1, source: 64 }]) {
+    for (const limitMib of [512, 1024, 2048, 4000]) {
+      const warning = warningOf(1024 * MIB, workers, limitMib) ?? ''
+      const [, name, count] = /(\w+)\.workers to (\d+)/.exec(warning) ?? assert.fail(warning)
+      const bytes = Number(/memoryBytesMax to (\d+)/.exec(warning)?.[1] ?? 1024 * MIB)
+      assert.ok(bytes <= 1024 * MIB)
+      assert.equal(warningOf(bytes, { ...workers, [name]: Number(count) }, limitMib), undefined)
+    }
+  }
+})
+
+test('a broker counts the workers that its store has started', async t => {
+  // The budget fits beside two workers.
+  t.mock.method(process, 'constrainedMemory', () => runtimeBytes() + 96 * MIB + 50e6)
+  for (const shards of [2, 3]) {
+    const dataDir = await temporaryDirectory()
+    t.after(() => rm(dataDir, { recursive: true }))
+    const metastore = { dataDir, objectStore: `memory:workers-${shards}`, shards, workers: 8 }
+    const logger = new LogLines()
+    await using _ = await Broker.start({ logger, metastore, memoryBytesMax: 64 * MIB })
+    assert.equal(logger.matching(/or set metastore\.workers to 1$/).length, shards - 2)
+  }
 })
 
 test('a broker in memory warns under a limit of 512 MiB, and syncs nothing', async t => {

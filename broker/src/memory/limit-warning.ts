@@ -1,13 +1,24 @@
 /** Compares a broker's memory with the limit of its process, by docs/broker/options.md. */
-import { runtimeBytes } from 'waymark/internal'
+import { DEFAULT_WORKERS, runtimeBytes, workerBytes, workersWithin } from 'waymark/internal'
 import { type MemoryShares, sharesOf } from './shares.ts'
 
 const MIB = 1024 * 1024
-/** The process needs FACTOR times `memoryBytesMax`, and BASE_BYTES more. */
+/** The process needs FACTOR times `memoryBytesMax`, BASE_BYTES, and its further workers. */
 const FACTOR = 1.5
 const BASE_BYTES = runtimeBytes()
 /** The least `memoryBytesMax`. */
 const LEAST_BYTES = 64 * MIB
+
+/** The workers of the stores that a broker has opened, by the option that configures each. */
+export type Workers = Partial<Record<'metastore' | 'source', number>>
+
+/** How many workers a store with these options has started. */
+export function workersOf(
+  { shardCount }: { readonly shardCount: number },
+  options: { readonly workers?: number | undefined } | undefined,
+): number {
+  return Math.min(options?.workers ?? DEFAULT_WORKERS, shardCount)
+}
 
 /**
  * @param memory the shares, with the options that overrule them
@@ -16,21 +27,37 @@ const LEAST_BYTES = 64 * MIB
 export function memoryWarning(
   memoryBytesMax: number,
   memory: MemoryShares,
+  workers: Workers,
   limitBytes: number,
 ): string | undefined {
   const overruledBytes = sumOf(memory) - sumOf(sharesOf(memoryBytesMax))
-  const neededBytes = FACTOR * (memoryBytesMax + overruledBytes) + BASE_BYTES
+  const neededBytes = FACTOR * (memoryBytesMax + overruledBytes) + BASE_BYTES + bytesOf(workers)
   if (neededBytes <= limitBytes) return undefined
   const problem =
     `the process is limited to ${Math.round(limitBytes / 1e6)} MB of memory, and may be killed ` +
     `under load: the broker needs about ${Math.ceil(neededBytes / 1e6)} MB`
-  const mib = Math.floor((limitBytes - BASE_BYTES) / FACTOR / MIB)
+  const spareBytes = limitBytes - BASE_BYTES
+  const stores = Object.entries(workers)
+  const workersMax = workersWithin((spareBytes - FACTOR * LEAST_BYTES) / Math.max(1, stores.length))
+  const mib = Math.floor((spareBytes - bytesOf(workers, workersMax)) / FACTOR / MIB)
   if (mib * MIB < LEAST_BYTES) {
     return `${problem}. Raise the limit: even the least memoryBytesMax, 64 MiB, does not fit`
   }
-  const advice = `${problem}. Raise the limit, or set memoryBytesMax to ${mib * MIB} (${mib} MiB)`
+  const settings = stores
+    .filter(([, count]) => count > workersMax)
+    .map(([name]) => `${name}.workers to ${workersMax}`)
+  if (mib * MIB < memoryBytesMax || overruledBytes !== 0) {
+    settings.push(`memoryBytesMax to ${mib * MIB} (${mib} MiB)`)
+  }
+  const advice = `${problem}. Raise the limit, or set ${settings.join(' and ')}`
   if (overruledBytes === 0) return advice
   return `${advice}, without cacheBytesMax, readCacheBytesMax and pendingBytesMax`
+}
+
+/** @param workersMax of each store */
+function bytesOf(workers: Workers, workersMax: number = Number.POSITIVE_INFINITY): number {
+  const all = Object.values(workers).reduce((sum, count) => sum + Math.min(count, workersMax), 0)
+  return workerBytes(Math.max(1, all))
 }
 
 function sumOf(shares: MemoryShares): number {
