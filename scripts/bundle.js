@@ -4,7 +4,7 @@
  *
  *  - All modules that the entries import go into `bundle.cjs`. The compiled file of each is replaced
  *    by a stub that exports its part, so every path can be imported, and each class exists once.
- *  - A late module is one that only `waymark/level` or an import() needs. It becomes a `.cjs` file
+ *  - A late module is one that only the LATE_ENTRIES or an import() need. It becomes a `.cjs` file
  *    with such a stub, and the import() a require().
  *  - Each of the PROGRAMS becomes `<name>-program.cjs`, with the modules that no entry needs. Its
  *    stub runs that file.
@@ -24,7 +24,7 @@ import { sourcesIn } from './compile.js'
 const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of the store. */
 const ENTRIES = { waymark: 'index.ts', 'waymark/internal': 'internal.ts' }
-const LATE_ENTRY = 'level.ts'
+const LATE_ENTRIES = ['level.ts', 'leaderless.ts']
 const PROGRAMS = ['main/cli/waymark.ts', 'main/cli/tuning/trial-process.ts']
 /** Packages that are only ES modules. Their code is copied into the module that imports them. */
 const INCLUDED = /^jose(\/|$)/
@@ -72,7 +72,7 @@ async function bundleModules(source, target, replacing, prelude) {
   })
   const existing = files => files.filter(file => existsSync(join(source, file)))
   const entries = existing(Object.values(ENTRIES))
-  const allEntries = [...entries, ...existing([LATE_ENTRY])]
+  const allEntries = [...entries, ...existing(LATE_ENTRIES)]
   const early = await modulesOf(optionsWith(plugin(keepLateApart, source)), entries)
   const all = await modulesOf(optionsWith(), allEntries)
   const late = [...all.keys()].filter(module => !early.has(module))

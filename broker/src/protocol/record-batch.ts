@@ -57,6 +57,11 @@ export function lastOffsetAt(bytes: Buffer, at: number): number {
   return int64At(bytes, at) + bytes.readInt32BE(at + LAST_DELTA_AT)
 }
 
+/** The number of offsets of the batch that begins at `at`. */
+export function offsetCountAt(bytes: Buffer, at: number): number {
+  return bytes.readInt32BE(at + LAST_DELTA_AT) + 1
+}
+
 /** The leader epoch of the batch that begins at `at`. */
 export function leaderEpochAt(bytes: Buffer, at: number): number {
   return bytes.readInt32BE(at + EPOCH_AT)

@@ -13,7 +13,7 @@ import {
 } from 'typescript/unstable/sync'
 
 /** The constructors of all other classes take parts of the store, which no program has. */
-const BUILT_BY_USERS = /^(MetastoreError(Constructor)?|WaymarkLevel)$/
+const BUILT_BY_USERS = /^(MetastoreError(Constructor)?|WaymarkLevel|LeaderlessLog)$/
 
 /** abstract-level calls those with `_`, and sequenceIn() takes a part of the store. */
 const INTERNAL_MEMBER = /^(#|__#|_[a-z]|prototype$|sequenceIn$)/

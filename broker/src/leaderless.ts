@@ -1,0 +1,3 @@
+/** The public API of `waymark/leaderless`: the log of a Kafka broker without partition leaders. */
+export { LeaderlessLog } from './leaderless/leaderless-log.ts'
+export type * from './leaderless/types.ts'

@@ -1,0 +1,97 @@
+/** The arguments and results of a LeaderlessLog. */
+import type { AnyId } from 'waymark'
+
+export interface LeaderlessLogOptions {
+  /**
+   * How long batches gather before their upload. Each interval costs a PUT for each shard that has
+   * got a batch. Default 250.
+   */
+  uploadIntervalMs?: number
+  /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */
+  objectBytesMax?: number
+  /** Kafka's `message.max.bytes`. Default 1 048 588; at most 64 MiB. */
+  batchBytesMax?: number
+  /**
+   * Kafka's `message.timestamp.after.max.ms`. Retention by time stops at a record from the future.
+   * Default: no limit.
+   */
+  timestampAheadMsMax?: number
+  /**
+   * The memory for batches that have no result yet. A shard takes at most as much as it leaves
+   * free, so one that is down does not stop the others. Default 128 MiB.
+   */
+  bufferBytesMax?: number
+  /** The memory for objects that were uploaded or read. Default 128 MiB. */
+  cacheBytesMax?: number
+  /**
+   * Acknowledges a batch only when its commit is in the bucket too, so that a restore has every
+   * acknowledged record at its offset. That takes a second upload, which concurrent commits share.
+   * Consumers may get a record before then. Default false.
+   */
+  awaitTail?: boolean
+}
+
+/** The part that all results for clients have. After an error, numbers that are unknown are -1. */
+export interface KafkaResult {
+  /** Kafka's error code, or 0 for a success. Send it to the client as it is. */
+  errorCode: number
+  /** The cause of an error. It may name your nodes or your bucket. */
+  errorMessage?: string
+}
+
+export interface ProduceResult extends KafkaResult {
+  /** The offset of the batch's first record. A retry gets the offset of the stored batch. */
+  baseOffset: number
+  /** The log's first offset, or -1 if it could not be read. */
+  startOffset: number
+}
+
+export interface LogFetchOptions {
+  /** The budget of the whole result. The default and the limit are 55 MiB. */
+  maxBytes?: number
+  /** With `waitMs`, the call waits while its extents have fewer bytes than this. Default 1. */
+  minBytes?: number
+  /** How long the call may wait for appends by any broker. Default 0. */
+  waitMs?: number
+  /** Ends the wait, for example when the client has gone. The call rejects with its reason. */
+  signal?: AbortSignal
+}
+
+export interface LogFetchResult extends KafkaResult {
+  /** Whole batches with their offsets, in memory that is yours. It is empty after an error. */
+  records: Buffer
+  startOffset: number
+  /** Kafka's high watermark, and also its last stable offset. */
+  nextOffset: number
+}
+
+export interface ListOffsetResult extends KafkaResult {
+  /** It is -1 if no record is new enough. */
+  offset: number
+  /** The timestamp of the record that a search by time has found, and otherwise -1. */
+  timestamp: number
+}
+
+/** A topic for maintain(). A limit that is absent or -1 does not apply. */
+export interface MaintainedTopic {
+  topicId: AnyId
+  /** Records without a timestamp count from their append. */
+  retentionMs?: number
+  /** Each partition is cut to the newest extents that have this many bytes. */
+  retentionBytes?: number
+}
+
+/** The work of one round of maintain(). */
+export interface MaintenanceReport {
+  /** The partitions that this node has looked at. */
+  partitions: number
+  /** The records that retention has removed. */
+  removedRecords: number
+  /** The extents that were merged or moved. */
+  rewrittenExtents: number
+  /** The objects that replace them. */
+  writtenObjects: number
+  writtenBytes: number
+  /** The first 100 failures. The round has gone on after each, and the next one tries again. */
+  errors: Error[]
+}

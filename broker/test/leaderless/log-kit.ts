@@ -1,0 +1,111 @@
+/** A store on a test bucket, logs on it, and batches whose records are words. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Metastore, type MetastoreOptions, type TopicPartition } from 'waymark'
+import { LeaderlessLog, type LeaderlessLogOptions, type ProduceResult } from 'waymark/leaderless'
+import { directoryInMemory } from '../../../test/support/temporary-directory.ts'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
+import { decompress } from '../../src/compression/decompress.ts'
+import { nameOfError } from '../../src/protocol/error-names.ts'
+import { batchBytesAt, isIntact, RecordBatch } from '../../src/protocol/record-batch.ts'
+import { RecordReader } from '../../src/protocol/record-reader.ts'
+import { batchBytes, type NewBatch } from '../batches.ts'
+
+export interface LogKit extends AsyncDisposable {
+  readonly directory: string
+  readonly bucket: TestBucket
+  readonly store: Metastore
+  /** Another broker on the same store. */
+  newLog(options?: LeaderlessLogOptions): LeaderlessLog
+}
+
+export async function openKit(options: Partial<MetastoreOptions> = {}): Promise<LogKit> {
+  const directory = await directoryInMemory()
+  const bucket = new TestBucket()
+  const place = { dataDir: join(directory, 'data'), objectStore: bucket }
+  const store = await Metastore.open({ ...place, shards: 1, workers: 1, ...options })
+  return {
+    ...{ directory, bucket, store },
+    newLog: given => new LeaderlessLog(store, { uploadIntervalMs: 0, ...given }),
+    async [Symbol.asyncDispose]() {
+      bucket.heal()
+      await store.close()
+      await rm(directory, { recursive: true })
+    },
+  }
+}
+
+/** The partitions of a new topic. */
+export function newTopic(length = 1): TopicPartition[] {
+  const topicId = randomUUID()
+  return Array.from({ length }, (_, partition) => ({ topicId, partition }))
+}
+
+/** A partition of a new topic for each shard, in their order. */
+export function oneOfEachShard(store: Metastore): TopicPartition[] {
+  const all = newTopic(100 * store.shardCount)
+  return Array.from(
+    { length: store.shardCount },
+    (_, shard) => all.find(tp => store.shardOf(tp) === shard) as TopicPartition,
+  )
+}
+
+/** One time for all batches, so that they lie in one window of merging. */
+export const NOW: number = Date.now()
+
+/** A batch with a record for each word, which is its key. */
+export function batchOf(words: string, rest: NewBatch = {}): Buffer {
+  const keys = words.split(' ')
+  return batchBytes({ keys, timestamps: keys.map(() => NOW), ...rest })
+}
+
+export function sized(word: string, valueBytes: number, time = NOW): Buffer {
+  return batchOf(word, { value: Buffer.alloc(valueBytes, 'v'), timestamps: [time] })
+}
+
+/** A batch of producer 7. */
+export function atSequence(baseSequence: number, words: string, rest: NewBatch = {}): Buffer {
+  return batchOf(words, { producerId: 7, producerEpoch: 0, baseSequence, ...rest })
+}
+
+/** The base offset, or the name of the error. */
+export async function outcomeOf(producing: Promise<ProduceResult>): Promise<number | string> {
+  const { errorCode, baseOffset } = await producing
+  return errorCode === 0 ? baseOffset : nameOfError(errorCode)
+}
+
+/** Each record as `offset:word`. */
+export function wordsIn(records: Buffer): string[] {
+  const words: string[] = []
+  for (let at = 0; at < records.length; at += batchBytesAt(records, at)) {
+    const batch = new RecordBatch(records.subarray(at, at + batchBytesAt(records, at)))
+    assert.ok(isIntact(batch.bytes))
+    const reader = new RecordReader(batch, decompress(batch.compression, batch.payload, 2 ** 27))
+    while (reader.next()) words.push(`${batch.baseOffset + reader.offsetDelta}:${reader.key}`)
+  }
+  return words
+}
+
+/** For each request, its words or the name of its error. */
+export async function fetched(
+  log: LeaderlessLog,
+  ...call: Parameters<LeaderlessLog['fetch']>
+): Promise<string[]> {
+  return (await log.fetch(...call)).map(({ errorCode, records }) =>
+    errorCode === 0 ? wordsIn(records).join(' ') : nameOfError(errorCode),
+  )
+}
+
+/** The words of a log from its start. */
+export async function readAll(log: LeaderlessLog, topicPartition: TopicPartition): Promise<string> {
+  const words: string[] = []
+  for (let { offset } = await log.listOffset(topicPartition, -2); ; ) {
+    const [{ errorCode, errorMessage, records }] = await log.fetch([{ topicPartition, offset }])
+    assert.equal(errorCode, 0, errorMessage)
+    if (records.length === 0) return words.join(' ')
+    words.push(...wordsIn(records))
+    offset = Number.parseInt(words[words.length - 1], 10) + 1
+  }
+}
