@@ -1,19 +1,23 @@
 /** `waymark bench` and `waymark tune`. Both use temporary stores, never the config's own data. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
+import { FETCH_REQUESTS_MAX } from '../api/fetch.ts'
+import { WAITS_MAX } from '../base/open-waits.ts'
 import { durationText } from '../base/units.ts'
 import { command, listOf, parseDuration, parseMemory, wholeNumber } from './arguments.ts'
 import { ENDPOINT_HELP } from './connect.ts'
 import { BENCH_PAGE, bench } from './tuning/bench.ts'
+import { FETCH_BYTES_MAX } from './tuning/fetches.ts'
 import { CALL_KINDS, CALL_MEANINGS, type Mix, mixText } from './tuning/mix.ts'
+import { PRODUCERS_DEFAULT } from './tuning/producers.ts'
 import { ELECTION_TIMEOUT_MS, RTT_MS_MAX } from './tuning/trial-network.ts'
 import { SWEEPS, tune } from './tuning/tune.ts'
-import { PRODUCERS_DEFAULT } from './tuning/workload.ts'
 
 const DEFAULT_MIX: Mix = { commit: 1, lookup: 20, put: 1, get: 1 }
 const THREADS_MAX = 64
 const NODES_MAX = 15
 const PRODUCERS_MAX = 1_000_000
+const PAIRS_MAX = 10_000_000
 const RATE_MAX = 1_000_000_000
 const SKEW_MAX = 10
 /** No timer can wait for 25 days. */
@@ -28,6 +32,7 @@ export function addTuningCommands(program: Command): void {
     'waymark bench --threads 0,2,4 --workers 1,2 --shards 8',
     'waymark bench --mix commit=1 --callers 1024 -c node-1.yaml --dir /mnt/nvme',
     'waymark bench --mix append=1,fetch=2 --nodes 3 --leaderless',
+    'waymark bench --mix append=20,wide=5,backlog=1 --waiting 500 --pairs 200000',
     'waymark bench --nodes 3 --skew 1 --rate 10000,20000,40000',
     'waymark bench --nodes 3 --rtt 2ms --read-leases',
     'waymark bench -c broker.yaml --bucket s3://my-bucket/trials --extents 50000000',
@@ -63,6 +68,7 @@ function withTrialOptions(declared: Command, defaultTime: string): Command {
   const mix = new Option('--mix <weights>', 'the shares of the calls that are listed below')
   const mixFrom = new Option('--mix-from <file>', "take the mix from a broker's saved /metrics")
   const time = new Option('--time <duration>', 'how long one trial measures')
+  const pairs = new Option('--pairs <count>', 'stored pairs of producer and partition, for appends')
   const counts = listOf(1, CLUSTER_SHARDS_MAX)
   const meanings = Object.entries(CALL_MEANINGS).map(
     ([kind, text]) => `  ${kind.padEnd(10)} ${text}`,
@@ -80,6 +86,22 @@ function withTrialOptions(declared: Command, defaultTime: string): Command {
       'idempotent producers of each partition, in appends',
       wholeNumber(0, PRODUCERS_MAX),
       PRODUCERS_DEFAULT,
+    )
+    .addOption(pairs.argParser(wholeNumber(1, PAIRS_MAX)).conflicts('producers'))
+    .option(
+      '--waiting <count>',
+      'consumers that wait for records, beside the mix',
+      wholeNumber(0, WAITS_MAX),
+    )
+    .option(
+      '--min-bytes <count>',
+      'bytes for which they wait; default: 1',
+      wholeNumber(1, FETCH_BYTES_MAX),
+    )
+    .option(
+      '--fetch-partitions <count>',
+      'partitions of a fetch of wide, backlog or --waiting',
+      wholeNumber(1, FETCH_REQUESTS_MAX),
     )
     .option('--threads <counts>', 'calling threads; 0 is the main thread', listOf(0, THREADS_MAX))
     .option('--workers <counts>', 'shard workers, as in 1,2,4', counts)

@@ -9,6 +9,7 @@ import { performance } from 'node:perf_hooks'
 import { clock, nextTurn } from '../../../shared/clock.ts'
 import { type Latencies, newLatencies, record, sum } from './latencies.ts'
 import type { CallKind, Mix } from './mix.ts'
+import type { Deliveries, WaitingConsumers } from './waiting-consumers.ts'
 import { drawIndex, type Workload } from './workload.ts'
 
 /** After so many calls a caller lets the event loop turn, as a broker does for its network. */
@@ -30,11 +31,15 @@ export interface LoadOptions {
   readonly callers: number
   /** Calls per second. Undefined: each caller makes its next call when the last has ended. */
   readonly rate: number | undefined
+  /** The consumers that wait for records. Default: none. */
+  readonly waiting?: number | undefined
 }
 
 export interface LoadResult {
   /** In the order of the mix. */
   readonly calls: { kind: CallKind; perSecond: number; latencies: Latencies }[]
+  /** Undefined without waiting consumers. */
+  readonly deliveries: Deliveries | undefined
   readonly perSecondByShard: number[]
   /** The rate of retention calls that had no extent to drop. */
   readonly idleRetentionsPerSecond: number
@@ -44,7 +49,10 @@ export interface LoadResult {
   readonly busy: number
 }
 
-type Calls = Pick<Workload, CallKind | 'share' | 'callsByShard' | 'idleRetentions'>
+type Calls = Pick<
+  Workload,
+  CallKind | 'share' | 'callsByShard' | 'idleRetentions' | 'startConsumers'
+>
 
 interface Tally {
   readonly kind: CallKind
@@ -63,6 +71,8 @@ export class Load {
   /** The time between two calls. Undefined at full load. */
   readonly #intervalMs: number | undefined
   readonly #inFlight = new Set<{ tally: Tally; dueAt: number }>()
+  readonly #hasConsumers: boolean
+  #consumers: WaitingConsumers | undefined
   #nextDueAt = 0
   #isWaking = false
   #begunAt = 0
@@ -70,7 +80,8 @@ export class Load {
   #timedCallsMax = FIRST_CALLS_TIMED
   #loopUse = performance.eventLoopUtilization()
 
-  constructor(workload: Calls, { mix, callers, rate }: LoadOptions) {
+  constructor(workload: Calls, { mix, callers, rate, waiting = 0 }: LoadOptions) {
+    this.#hasConsumers = waiting > 0
     this.#workload = workload
     const weights = Object.values(mix)
     this.#weightSums = weights.map((_, i) => sum(weights.slice(0, i + 1)))
@@ -84,6 +95,7 @@ export class Load {
 
   /** The calls go on until the process ends. */
   start(): void {
+    if (this.#hasConsumers) this.#consumers = this.#workload.startConsumers()
     this.beginMeasuring()
     if (this.#intervalMs !== undefined) this.#wake(this.#intervalMs)
     else for (let i = 0; i < this.#callers; i++) void this.#callForever()
@@ -97,6 +109,7 @@ export class Load {
     this.#loopUse = performance.eventLoopUtilization()
     this.#workload.callsByShard.fill(0)
     this.#workload.idleRetentions = 0
+    this.#consumers?.beginMeasuring()
     for (const tally of this.#tallies) {
       tally.begun = tally.ended = 0
       tally.latencies.fill(0)
@@ -113,6 +126,7 @@ export class Load {
         perSecond: tally.ended / seconds,
         latencies: this.#withUnfinished(tally, now),
       })),
+      deliveries: this.#consumers?.result(seconds),
       perSecondByShard: this.#workload.callsByShard.map(calls => calls / seconds),
       idleRetentionsPerSecond: this.#workload.idleRetentions / seconds,
       callers: this.#callers,

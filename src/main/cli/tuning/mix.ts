@@ -21,14 +21,27 @@ export const CALL_KINDS = {
   walk: ['getLevelingInfo', 'getCompactionInfo', 'getOffsetForBytes'],
   append: ['append'],
   fetch: ['planFetch'],
+  // The metrics do not tell these fetches from others.
+  wide: [],
+  backlog: [],
 } as const
 export type CallKind = keyof typeof CALL_KINDS
-export const READ_KINDS: readonly CallKind[] = ['lookup', 'get', 'scan', 'walk', 'fetch']
+export const READ_KINDS: readonly CallKind[] = [
+  'lookup',
+  'get',
+  'scan',
+  'walk',
+  'fetch',
+  'wide',
+  'backlog',
+]
 
 /** For `--help`: the call that a trial makes for each kind (workload.ts). */
 export const CALL_MEANINGS: Readonly<Record<CallKind, string>> = {
   append: 'append() of an object with a batch for each of ten partitions',
   fetch: 'planFetch() of ten partitions, with up to four extents of each',
+  wide: 'planFetch() at the ends of 1000 partitions, of which five have a new extent',
+  backlog: "planFetch() far behind the ends of 50 partitions, with Kafka's default budgets",
   commit: 'addObjects() of an object with an extent for each of ten partitions',
   lookup: 'findByOffset(), mostly of one of the newest extents',
   put: 'records().put() of 100 bytes, like the commit of a consumer offset',

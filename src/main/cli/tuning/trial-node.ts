@@ -60,11 +60,14 @@ interface Caller {
 /** Fills a new store, and closes it when no compaction is left for the trials to pay for. */
 export async function fill(
   options: MetastoreOptions,
-  { partitions, extents }: WorkloadOptions,
+  { partitions, extents, producers, storesProducers }: WorkloadOptions,
   onCommit: (extents: number) => void,
 ): Promise<Filled> {
   const store = await Metastore.open(options)
-  await new Workload(store, partitions).fill(extents, onCommit)
+  await new Workload(store, partitions, 0, 1, { producers, storesProducers }).fill(
+    extents,
+    onCommit,
+  )
   const engine = engineOf(store)
   let idleLooks = 0
   const isSettled = (): boolean => {

@@ -103,9 +103,10 @@ export function summaryOf(result: TrialResult): object {
   }
 }
 
-export function callsTable({ calls }: TrialResult): string {
+export function callsTable({ calls, waiting }: TrialResult): string {
+  const rows = waiting ? [...calls, { kind: 'waiting', ...waiting }] : calls
   return table(
-    calls.map(one => ({
+    rows.map(one => ({
       call: one.kind,
       perSecond: countText(one.perSecond),
       ...latencyCells(one),

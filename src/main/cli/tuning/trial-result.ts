@@ -3,6 +3,7 @@ import type { Settings } from '../../config/settings.ts'
 import { type CpuByThread, cpuUseOf } from '../cpu-times.ts'
 import { type Figures, type NodeFigures, type Verdict, verdictOf } from './bottleneck.ts'
 import { type Percentiles, percentilesOf, sum } from './latencies.ts'
+import type { LoadResult } from './load.ts'
 import type { CallKind } from './mix.ts'
 import {
   type NetworkUse,
@@ -34,6 +35,11 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
   rate: number | null
   callsPerSecond: number
   calls: (Percentiles & { kind: CallKind; perSecond: number })[]
+  /**
+   * The fetches of --waiting, which do not count as calls. The times are from the call of a write
+   * until a consumer has its extent. Null without the flag.
+   */
+  waiting: (Percentiles & { perSecond: number }) | null
   /** CPU time per call in microseconds: of all threads, and of the main threads alone. */
   cpuUs: number
   mainCpuUs: number
@@ -100,7 +106,15 @@ export function resultOf(
   return {
     // A worker without a shard is not started.
     settings: { ...settings, workers: Math.min(settings.workers, settings.shards) },
-    ...{ threads, nodes: nodes.length, rtt, rate, callsPerSecond, calls },
+    ...{
+      threads,
+      nodes: nodes.length,
+      rtt,
+      rate,
+      callsPerSecond,
+      calls,
+      waiting: waitingOf(loads),
+    },
     ...percentilesOf(loads.flatMap(load => load.calls.map(one => one.latencies))),
     ...{ cpuUs: cpu.allUs, mainCpuUs: cpu.byThread.main, cpuUsByThread: cpu.byThread },
     ...{ wasBusy: cpu.wasBusy, isShort: unfilledBytes > 0 },
@@ -112,6 +126,13 @@ export function resultOf(
     ...verdictOf({ figures, callsPerSecond, rate, ...counts }),
     figures,
   }
+}
+
+function waitingOf(loads: readonly LoadResult[]): TrialResult['waiting'] {
+  const all = loads.flatMap(load => load.deliveries ?? [])
+  if (all.length === 0) return null
+  const perSecond = sum(all.map(one => one.fetchesPerSecond))
+  return { perSecond, ...percentilesOf(all.map(one => one.latencies)) }
 }
 
 function requestsOf(nodes: readonly NodeResult[]): TrialResult['bucketRequests'] {

@@ -20,7 +20,14 @@ import {
 } from './set-up.ts'
 import { type Plan, type Sweep, sweep, trialCount, valuesToTry } from './sweep.ts'
 import * as report from './sweep-report.ts'
-import { requestsTable, settingsText, summaryOf, verdictText, warnings } from './trial-report.ts'
+import {
+  callsTable,
+  requestsTable,
+  settingsText,
+  summaryOf,
+  verdictText,
+  warnings,
+} from './trial-report.ts'
 import { TrialSeries } from './trial-series.ts'
 import { withTrials } from './trials.ts'
 import { type Rules, TUNED, type Tuned } from './tuned.ts'
@@ -70,6 +77,7 @@ export async function tune(flags: TuneFlags): Promise<void> {
     memoryBytes > plan.memoryBytesMax
       ? 'No setting was found that stays within the memory limit.'
       : '',
+    result.after.waiting ? callsTable(result.after) : '',
     request.bucket === undefined ? '' : requestsTable(result.after),
     verdictText(result.after),
     report.sweepWarnings(result),

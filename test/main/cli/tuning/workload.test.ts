@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { after, type TestContext, test } from 'node:test'
 import { ExtentColumns, type FetchPlan, Metastore, MetastoreError } from '../../../../src/index.ts'
+import { sum } from '../../../../src/main/cli/tuning/latencies.ts'
 import { CALL_KINDS, type CallKind, mixOfMetrics } from '../../../../src/main/cli/tuning/mix.ts'
 import {
   expectPartitionsForAll,
@@ -15,6 +16,7 @@ import {
 } from '../../../../src/main/cli/tuning/partitions.ts'
 import { Workload } from '../../../../src/main/cli/tuning/workload.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { until } from '../../../support/until.ts'
 
 const PARTITIONS = 40
 const FIRST = { topicId: TOPIC_ID, partition: 0 }
@@ -46,7 +48,7 @@ test('the mix of metrics counts rows, and names the calls that it leaves out', a
       retention: 1,
       walk: 1,
       append: 1,
-      fetch: 1,
+      fetch: 3,
     },
     leftOut: { listPartitions: 1 },
     withoutRows: [],
@@ -149,6 +151,60 @@ test("a partition's producers take turns, and a later workload has new ones", as
     assert.equal(mock.calls.at(-1)?.arguments[0].batches[0].producer === undefined, count === 0)
   }
   assert.equal((await single.getOffsets(FIRST)).nextOffset, 1900)
+})
+
+test('stored producers go on with their sequences, each once in a turn', async t => {
+  const own = { ...options, dataDir: `${dataDir}/pairs`, objectStore: 'memory:pairs', shards: 1 }
+  await using single = await Metastore.open(own)
+  const stored = () => new Workload(single, 1, 0, 1, { producers: 7, storesProducers: true })
+  await stored().fill(35)
+  const later = stored()
+  await later.resume()
+  const { mock } = t.mock.method(single, 'append')
+  await Promise.all(Array.from({ length: 7 }, () => later.append()))
+  const producers = mock.calls.map(call => call.arguments[0].batches[0].producer ?? assert.fail())
+  assert.deepEqual(producers.map(({ id }) => id).sort(), [0, 1, 2, 3, 4, 5, 6])
+  assert.ok(producers.every(({ sequence }) => sequence === 500))
+})
+
+test("a wide fetch has five partitions with news, and a backlog fills Kafka's budgets", async t => {
+  const own = { ...options, dataDir: `${dataDir}/wide`, objectStore: 'memory:wide', shards: 2 }
+  await using long = await Metastore.open(own)
+  const calls = new Workload(long, 60)
+  await calls.fill(60 * 270)
+  const wider = new Workload(long, 60, 0, 1, { fetchPartitions: 55 })
+  await wider.resume()
+  const { mock } = t.mock.method(long, 'planFetch')
+  const extentsOf = async (call: Promise<void>): Promise<number[]> => {
+    await call
+    const {
+      arguments: [requests, given],
+      result,
+    } = mock.calls.at(-1) ?? assert.fail()
+    assert.equal(new Set(requests.map(one => one.topicPartition)).size, requests.length)
+    assert.equal(given?.awaitWrites, false)
+    return ((await result) as FetchPlan[]).map(plan => plan.extents.length)
+  }
+  assert.deepEqual((await extentsOf(calls.wide())).sort(), Array(60).fill(0).fill(1, 55))
+  assert.deepEqual(await extentsOf(calls.backlog()), Array(50).fill(256))
+  assert.deepEqual(await extentsOf(wider.backlog()), Array(55).fill(256).fill(0, 50))
+})
+
+test('each waiting consumer gets each new extent once', async t => {
+  const { single } = await ofOnePartition(t)
+  const calls = new Workload(single, 1, 0, 1, { waiting: 3, minBytes: 8192 })
+  await calls.resume()
+  const planFetch = single.planFetch.bind(single)
+  let atEnd = 0
+  t.mock.method(single, 'planFetch', (...[requests, given]: Parameters<typeof planFetch>) => {
+    assert.deepEqual([given?.minBytes, given?.waitMs], [8192, 500])
+    // Consumers never stop, so their last fetch is held.
+    return requests[0].offset < 1400 ? planFetch(requests, given) : new Promise(() => atEnd++)
+  })
+  const consumers = calls.startConsumers()
+  for (const kind of ['append', 'commit', 'append', 'commit'] as const) await calls[kind]()
+  await until('all consumers have all extents', () => atEnd === 3)
+  assert.equal(sum(consumers.result(1).latencies), 3 * 4)
 })
 
 test('an append fails the trial with a wrong offset, or with a dropped batch', async t => {
