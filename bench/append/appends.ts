@@ -4,6 +4,8 @@
  * otherwise, so that PostgreSQL waits for no lock. Waymark's CPU time includes the flush of all
  * rows of the round, and the compactions that follow.
  */
+import { BATCHES_PER_PAIR } from '../../src/main/cli/tuning/producers.ts'
+import { Answers } from '../harness/answers.ts'
 import { CPU_US } from '../harness/counts.ts'
 import type { Case } from '../harness/measure.ts'
 import { BASELINE } from '../harness/targets.ts'
@@ -17,6 +19,8 @@ interface Shape {
   readonly callers: number
   /** Whether each batch has a producer. */
   readonly hasProducers?: boolean
+  /** The pairs of producer and partition. Default: each caller has one producer. */
+  readonly pairs?: number
   /** Whether all callers append to the same partitions. */
   readonly isShared?: boolean
 }
@@ -24,15 +28,17 @@ interface Shape {
 const NARROW: Shape = { width: 5, callers: 64 }
 const WIDE: Shape = { width: 50, callers: 64 }
 const SMALL_CALLERS = 4
+const SMALL_PAIRS = 500
 
 /** One caller makes too few calls to warm up V8, so its case is not the first. */
-export const APPENDS = {
+const APPENDS = {
   '5 batches': NARROW,
   '5 batches with producers': { ...NARROW, hasProducers: true },
   '5 batches, one caller': { ...NARROW, callers: 1 },
   '50 batches': WIDE,
   '50 batches with producers': { ...WIDE, hasProducers: true },
   '50 batches with producers, shared partitions': { ...WIDE, hasProducers: true, isShared: true },
+  '50 batches with producers, 200 000 pairs': { ...WIDE, hasProducers: true, pairs: 200_000 },
 } satisfies Record<string, Shape>
 
 export async function runAppends(context: AppendContext): Promise<void> {
@@ -62,13 +68,16 @@ export async function runProducers(context: AppendContext): Promise<void> {
 async function appendRounds(
   { isSmall, roundMs }: AppendContext,
   store: LogStore,
-  { width, callers, hasProducers, isShared }: Shape,
+  { width, callers, hasProducers, pairs, isShared }: Shape,
 ): Promise<Omit<Case, 'workload' | 'variant'>> {
   const inFlight = isSmall ? Math.min(callers, SMALL_CALLERS) : callers
   const groups = await newGroups(store, isShared ? 1 : inFlight, width)
+  const producers = pairs === undefined ? inFlight : (isSmall ? SMALL_PAIRS : pairs) / width
+  const ids = hasProducers ? [...Array(producers).keys()] : []
+  const idsOf = (caller: number): number[] => ids.filter(id => id % inFlight === caller)
   const writers = Array.from(
     { length: inFlight },
-    (_, i) => new Writer(store.calls, groups[i % groups.length], hasProducers ? i : undefined),
+    (_, i) => new Writer(store.calls, groups[i % groups.length], idsOf(i)),
   )
   const rounds = roundsOf(store, async answers => {
     const load = { inFlight, durationMs: roundMs }
@@ -77,5 +86,11 @@ async function appendRounds(
     for (const group of groups) group.check(answers)
     return report
   })
-  return { ...rounds, unit: 'appends' }
+  const prepare = async (round: number): Promise<void> => {
+    // The measured calls have only known producers, whose rows have their full size.
+    if (round === 0)
+      await Promise.all(writers.map(one => one.appendForEach(BATCHES_PER_PAIR, new Answers())))
+    await rounds.prepare?.(round)
+  }
+  return { ...rounds, prepare, unit: 'appends' }
 }

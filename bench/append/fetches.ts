@@ -1,10 +1,10 @@
 /**
- * The workload `fetch`: each call plans a consumer's fetch of ten partitions. A consumer at the end
- * of its logs gets the newest extent of each, which Waymark has in a memtable. A consumer of a
- * backlog asks for random offsets, and its budget allows four extents of each partition. Waymark
- * has those in SSTables. All data fits into the caches of both stores.
+ * The workload `fetch`: each call plans a consumer's fetch. A consumer at the end of its logs gets
+ * the newest extent of each partition with news, which Waymark has in a memtable. A consumer of a
+ * backlog asks for random offsets, and gets its budget's worth of each partition. Waymark has those
+ * extents in SSTables. All data fits into the caches of both stores.
  */
-import type { FetchPlan } from '../../src/index.ts'
+import type { FetchPlan, TopicPartition } from '../../src/index.ts'
 import { Answers } from '../harness/answers.ts'
 import type { Case } from '../harness/measure.ts'
 import { Random } from '../harness/random.ts'
@@ -14,31 +14,42 @@ import type { LogCalls, LogStore } from './log-store.ts'
 import { BATCH_BYTES, BATCH_RECORDS, type Group, Writer } from './writers.ts'
 
 const OBJECT_PARTITIONS = 50
-const FETCH_PARTITIONS = 10
-const BACKLOG_EXTENTS = 4
-const PARTITION_BYTES = BACKLOG_EXTENTS * BATCH_BYTES
-/** Kafka's default of fetch.max.bytes. */
-const OPTIONS = { maxBytes: 52_428_800 }
+/** Kafka's defaults of max.partition.fetch.bytes and fetch.max.bytes. */
+const PARTITION_BYTES = 1_048_576
+const OPTIONS = { maxBytes: 52_428_800, awaitWrites: false }
 
-export const FETCHES = {
-  'the newest extents': { callers: 64, isBacklog: false },
-  'the newest extents, one caller': { callers: 1, isBacklog: false },
-  'a backlog': { callers: 64, isBacklog: true },
+interface Shape {
+  readonly callers: number
+  readonly width: number
+  /** The budget of each partition. */
+  readonly maxBytes: number
+  readonly isBacklog?: boolean
+  /** Only one in so many partitions has news. Default: 1. */
+  readonly newsEvery?: number
+}
+
+const NARROW: Shape = { callers: 64, width: 10, maxBytes: 4 * BATCH_BYTES }
+const KAFKA = { callers: 64, maxBytes: PARTITION_BYTES }
+
+const FETCHES: Record<string, Shape> = {
+  'the newest extents': NARROW,
+  'the newest extents, one caller': { ...NARROW, callers: 1 },
+  '1000 partitions, 5 with news': { ...KAFKA, width: 1000, newsEvery: 200 },
+  'a backlog': { ...NARROW, isBacklog: true },
+  "a backlog with Kafka's budgets": { ...KAFKA, width: 50, isBacklog: true },
 }
 
 export async function runFetches(context: AppendContext): Promise<void> {
-  const [groupCount, length] = context.isSmall ? [2, 8] : [20, 100]
+  const [groupCount, length] = context.isSmall ? [2, 36] : [20, 100]
   const filled: Consumers[] = []
   for (const store of context.stores) {
     filled.push(new Consumers(store.calls, await fill(store, groupCount, length), length))
   }
-  for (const [variant, { callers, isBacklog }] of Object.entries(FETCHES)) {
-    const load = { inFlight: callers, durationMs: context.roundMs }
+  for (const [variant, shape] of Object.entries(FETCHES)) {
+    const load = { inFlight: shape.callers, durationMs: context.roundMs }
     const caseOf = (store: LogStore, i: number): Case => ({
       ...{ workload: 'fetch', variant, unit: 'fetches', targets: cpuTarget(store, 0.05) },
-      ...roundsOf(store, answers =>
-        runLoad(load, answers, () => filled[i].fetch(isBacklog, answers)),
-      ),
+      ...roundsOf(store, answers => runLoad(load, answers, () => filled[i].fetch(shape, answers))),
     })
     await context.measure(...context.stores.map(caseOf))
   }
@@ -59,34 +70,39 @@ async function fill(store: LogStore, groupCount: number, length: number): Promis
 
 class Consumers {
   readonly #calls: LogCalls
-  readonly #groups: readonly Group[]
+  readonly #partitions: readonly TopicPartition[]
   readonly #length: number
   readonly #random = new Random(1)
 
   /** @param length the extents of each partition */
   constructor(calls: LogCalls, groups: readonly Group[], length: number) {
     this.#calls = calls
-    this.#groups = groups
+    this.#partitions = groups.flatMap(group => group.partitions)
     this.#length = length
   }
 
-  async fetch(isBacklog: boolean, answers: Answers): Promise<void> {
-    const [random, length] = [this.#random, this.#length]
-    const { partitions } = this.#groups[random.below(this.#groups.length)]
-    const first = random.below(OBJECT_PARTITIONS - FETCH_PARTITIONS + 1)
-    const requests = partitions.slice(first, first + FETCH_PARTITIONS).map(topicPartition => ({
+  async fetch(shape: Shape, answers: Answers): Promise<void> {
+    const { width, maxBytes, isBacklog, newsEvery = 1 } = shape
+    const [random, length, partitions] = [this.#random, this.#length, this.#partitions]
+    const extentsMax = maxBytes / BATCH_BYTES
+    const first = random.below(Math.max(0, partitions.length - width) + 1)
+    const withNews = random.below(newsEvery)
+    const lagOf = (i: number): number =>
+      isBacklog ? length - random.below(length - extentsMax) : Number(i % newsEvery === withNews)
+    const requests = partitions.slice(first, first + width).map((topicPartition, i) => ({
       topicPartition,
-      offset: BATCH_RECORDS * (isBacklog ? random.below(length - BACKLOG_EXTENTS) : length - 1),
-      maxBytes: PARTITION_BYTES,
+      offset: BATCH_RECORDS * (length - lagOf(i)),
+      maxBytes,
     }))
     const plans = await this.#calls.planFetch(requests, OPTIONS)
-    for (let i = 0; i < FETCH_PARTITIONS; i++) {
+    for (let i = 0; i < requests.length; i++) {
+      const { offset } = requests[i]
       const { nextOffset, extents } = plans[i] as FetchPlan
       answers.expect(nextOffset, length * BATCH_RECORDS)
-      answers.expect(extents.length, isBacklog ? BACKLOG_EXTENTS : 1)
+      answers.expect(extents.length, Math.min(extentsMax, length - offset / BATCH_RECORDS))
       for (let at = 0; at < extents.length; at++) {
-        answers.expect(extents[at].baseOffset, requests[i].offset + at * BATCH_RECORDS)
-        answers.expect(extents[at].position, (first + i) * BATCH_BYTES)
+        answers.expect(extents[at].baseOffset, offset + at * BATCH_RECORDS)
+        answers.expect(extents[at].position, ((first + i) % OBJECT_PARTITIONS) * BATCH_BYTES)
       }
     }
   }

@@ -24,7 +24,7 @@ const NO_BUDGET: number = Number.MAX_SAFE_INTEGER
 export type Query = <Row extends unknown[]>(name: Statement, values: unknown[]) => Promise<Row[]>
 
 type ExtentRow = [number, number, number, number, number, number, number, string]
-type PlanRow = [startOffset: number, nextOffset: number, extents: ExtentRow[]]
+type Plans = [startOffsets: number[], nextOffsets: number[], extents: ExtentRow[][]]
 
 /** The batches of one log in an object, if they touch. */
 interface NewExtent {
@@ -145,15 +145,19 @@ export class PostgresCalls implements LogCalls {
     requests: readonly FetchRequest[],
     { maxBytes: callBytes = NO_BUDGET }: FetchOptions = {},
   ): Promise<(FetchPlan | MetastoreError)[]> {
-    const columns = columnsOf(requests, ({ topicPartition, offset, maxBytes = NO_BUDGET }) => [
-      this.#logOf(topicPartition),
-      offset,
-      Math.min(maxBytes, callBytes),
-    ])
-    const [[json]] = await this.#query<[string]>('FETCH', columns)
-    let spent = 0
-    return (JSON.parse(json) as PlanRow[]).map(([startOffset, nextOffset, rows], i) => {
-      const { offset, maxBytes = NO_BUDGET } = requests[i]
+    const logs = requests.map(({ topicPartition }) => this.#logOf(topicPartition))
+    const columns = [
+      arrayOf(requests.map(({ offset }) => offset)),
+      arrayOf(requests.map(({ maxBytes = NO_BUDGET }) => Math.min(maxBytes, callBytes))),
+    ]
+    const [[json]] = await (logs.every((log, i) => log === logs[0] + i)
+      ? this.#query<[string]>('FETCH_RANGE', [...columns, logs[0], logs.at(-1)])
+      : this.#query<[string]>('FETCH', [...columns, arrayOf(logs)]))
+    const [startOffsets, nextOffsets, found]: Plans = JSON.parse(json)
+    let [spent, nextFound] = [0, 0]
+    return requests.map(({ offset, maxBytes = NO_BUDGET }, i) => {
+      const [startOffset, nextOffset] = [startOffsets[i], nextOffsets[i]]
+      const rows = offset < nextOffset ? found[nextFound++] : []
       if (offset < startOffset || offset > nextOffset) {
         const details = { startOffset, nextOffset }
         return new MetastoreError('OUT_OF_RANGE', `there is no offset ${offset}`, { details })
@@ -195,19 +199,22 @@ function extentOf(row: ExtentRow): ExtentLocation {
   }
 }
 
-/** An int8[] for each column of the items' rows, in the binary format, which needs no parsing. */
+/** An int8[] for each column of the items' rows. */
 function columnsOf<T>(items: readonly T[], rowOf: (item: T) => number[] | undefined): Buffer[] {
   const rows = items.map(rowOf).filter(row => row !== undefined)
-  return (rows[0] ?? []).map((_, column) => {
-    const bytes = Buffer.allocUnsafe(20 + 12 * rows.length)
-    let at = 0
-    // One dimension, no nulls, the type, the length and the first index.
-    for (const word of [1, 0, INT8_OID, rows.length, 1]) at = bytes.writeInt32BE(word, at)
-    for (const row of rows) {
-      at = bytes.writeInt32BE(8, at)
-      at = bytes.writeInt32BE(Math.floor(row[column] / 2 ** 32), at)
-      at = bytes.writeUInt32BE(row[column] >>> 0, at)
-    }
-    return bytes
-  })
+  return (rows[0] ?? []).map((_, column) => arrayOf(rows.map(row => row[column])))
+}
+
+/** An int8[] in the binary format, which needs no parsing. */
+function arrayOf(values: readonly number[]): Buffer {
+  const bytes = Buffer.allocUnsafe(20 + 12 * values.length)
+  let at = 0
+  // One dimension, no nulls, the type, the length and the first index.
+  for (const word of [1, 0, INT8_OID, values.length, 1]) at = bytes.writeInt32BE(word, at)
+  for (const value of values) {
+    at = bytes.writeInt32BE(8, at)
+    at = bytes.writeInt32BE(Math.floor(value / 2 ** 32), at)
+    at = bytes.writeUInt32BE(value >>> 0, at)
+  }
+  return bytes
 }

@@ -142,21 +142,40 @@ const APPEND_EACH = `
 SELECT status, to_json(first_offset) FROM append_each($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)`
 
 /**
- * The parameters are the logs, offsets and budgets of the requests. Returns one JSON array with
- * each request's start offset, next offset and extents. A request gets enough extents for its
- * budget, in one scan of the index. That is exact for extents of one size, and else too many.
+ * Returns three JSON arrays: the start offsets of the requests, their next offsets, and the extents
+ * of those that are not at the end of their log. A request gets enough extents for its budget, in
+ * one scan of the index. That is exact for extents of one size, and else too many.
  */
-const FETCH = `
-SELECT '[' || string_agg(concat('[', start_offset, ',', next_offset, ',[', (
-  SELECT string_agg(concat('[', concat_ws(',', base_offset, last_offset, max_timestamp,
-    byte_position, bytes, object_bytes, footer_position), ',"', object, '"]'), ',')
-  FROM (
-    SELECT * FROM extents WHERE log = logs.id AND last_offset >= first_offset
-    ORDER BY last_offset LIMIT greatest(1, (budget + least_bytes - 1) / least_bytes)
-  ) AS found
-), ']]'), ',') || ']'
-FROM unnest($1::int8[], $2::int8[], $3::int8[]) AS given (log_id, first_offset, budget)
+const PLANS = `
+SELECT concat('[[', array_to_string(array_agg(start_offset), ','),
+  '],[', array_to_string(array_agg(next_offset), ','),
+  '],[', string_agg(concat('[', (
+    SELECT string_agg(concat('[', concat_ws(',', base_offset, last_offset, max_timestamp,
+      byte_position, bytes, object_bytes, footer_position), ',"', object, '"]'), ',')
+    FROM (
+      SELECT * FROM extents WHERE log = logs.id AND last_offset >= first_offset
+      ORDER BY last_offset LIMIT greatest(1, (budget + least_bytes - 1) / least_bytes)
+    ) AS found
+  ), ']'), ',') FILTER (WHERE first_offset < next_offset), ']]')`
+
+/** The parameters are the offsets, budgets and logs of the requests. */
+const FETCH = `${PLANS}
+FROM unnest($1::int8[], $2::int8[], $3::int8[]) AS given (first_offset, budget, log_id)
 JOIN logs ON id = log_id`
 
-export const STATEMENTS = { CREATE_LOGS, APPEND, APPEND_WITH_PRODUCERS, APPEND_EACH, FETCH }
+/** The same for the consecutive logs from $3 to $4, which one scan of their index finds. */
+const FETCH_RANGE = `${PLANS}
+FROM (
+  SELECT *, ($1::int8[])[id - $3::int8 + 1] AS first_offset, ($2::int8[])[id - $3 + 1] AS budget
+  FROM logs WHERE id BETWEEN $3 AND $4::int8
+) AS logs`
+
+export const STATEMENTS = {
+  CREATE_LOGS,
+  APPEND,
+  APPEND_WITH_PRODUCERS,
+  APPEND_EACH,
+  FETCH,
+  FETCH_RANGE,
+}
 export type Statement = keyof typeof STATEMENTS

@@ -11,6 +11,7 @@ import { WAYMARK } from '../harness/measure.ts'
 import { defineSuite, type Run } from '../harness/suite.ts'
 import { INSTALL_PEERS } from '../store/peers/peers.ts'
 import { runAppends, runProducers } from './appends.ts'
+import { runCosts } from './costs.ts'
 import { runFetches } from './fetches.ts'
 import { runLeaderless } from './leaderless.ts'
 import { openWaymark, WAYMARK_SETTINGS } from './log-store.ts'
@@ -20,8 +21,9 @@ export const suite = defineSuite({
   workloads: {
     append: 'Append an object, with 64 callers unless a case says otherwise',
     producers: 'Append with a producer for each batch, against none',
-    fetch: 'Plan a fetch of ten partitions, with 64 callers unless a case says otherwise',
+    fetch: 'Plan a fetch, with 64 callers unless a case says otherwise',
     leaderless: 'Commit objects of 50 batches on all three nodes of a cluster',
+    costs: 'CPU time by thread, and bytes, of the appends and fetches of waymark bench',
   },
   rounds: 5,
   flags: {
@@ -44,6 +46,7 @@ Under root it runs as the user nobody, who must be able to enter --directory.`,
       if (run.wants('fetch')) await runFetches(context)
     }
     if (run.wants('leaderless')) await runLeaderless(run, roundMs)
+    if (run.wants('costs')) await runCosts(run)
   },
 })
 

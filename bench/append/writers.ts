@@ -1,10 +1,12 @@
 /** Callers that append objects with one batch for each of their partitions, and check the results. */
 import type { TopicPartition } from '../../src/index.ts'
 import type { Answers } from '../harness/answers.ts'
+import { Random } from '../harness/random.ts'
 import type { LogCalls } from './log-store.ts'
 
 export const BATCH_RECORDS = 100
-export const BATCH_BYTES = 4096
+/** Kafka's default budget of a partition, 1 MiB, holds 32 such batches. */
+export const BATCH_BYTES = 32_768
 /** Real timestamps are too large for V8's small integers. */
 const FIRST_TIMESTAMP = 1.7e12
 
@@ -32,26 +34,33 @@ export class Group {
 export class Writer {
   readonly #calls: LogCalls
   readonly #group: Group
-  readonly #producerId: number | undefined
-  #sequence = 0
+  readonly #producerIds: readonly number[]
+  #appends = 0
 
-  constructor(calls: LogCalls, group: Group, producerId?: number) {
+  /** @param producerIds they take turns, in a random order. None: the batches have no producer */
+  constructor(calls: LogCalls, group: Group, producerIds: readonly number[] = []) {
     this.#calls = calls
     this.#group = group
-    this.#producerId = producerId
+    this.#producerIds = Array.from(new Random(1).order(producerIds.length), i => producerIds[i])
+  }
+
+  /** Appends `count` objects for each producer. */
+  async appendForEach(count: number, answers: Answers): Promise<void> {
+    for (let i = 0; i < count * this.#producerIds.length; i++) await this.append(answers)
   }
 
   async append(answers: Answers): Promise<void> {
     const { partitions, offsets } = this.#group
-    const [id, sequence] = [this.#producerId, this.#sequence]
-    this.#sequence += BATCH_RECORDS
+    const [number, turns] = [this.#appends++, this.#producerIds.length || 1]
+    const id = this.#producerIds.at(number % turns)
+    const sequence = Math.floor(number / turns) * BATCH_RECORDS
     const objectId = await this.#calls.newObjectId(partitions[0])
     const batches = partitions.map((topicPartition, i) => ({
       topicPartition,
       recordCount: BATCH_RECORDS,
       position: i * BATCH_BYTES,
       sizeBytes: BATCH_BYTES,
-      maxTimestamp: FIRST_TIMESTAMP + sequence,
+      maxTimestamp: FIRST_TIMESTAMP + number * BATCH_RECORDS,
       producer: id === undefined ? undefined : { id, epoch: 0, sequence },
     }))
     const sizeBytes = batches.length * BATCH_BYTES

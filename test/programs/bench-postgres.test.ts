@@ -11,6 +11,7 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { after, before, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
+import { PAIR_BYTES } from '../../bench/append/costs.ts'
 import { type LogCalls, openWaymark } from '../../bench/append/log-store.ts'
 import { POSTGRES, PostgresStore, whyNoPostgresPeer } from '../../bench/append/postgres.ts'
 import { Group, Writer } from '../../bench/append/writers.ts'
@@ -127,7 +128,8 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
         if (producer.sequence + recordCount >= 2 ** 31) seen.add('wrap')
         sequences[partition].unshift((producer.sequence + recordCount) % 2 ** 31)
       }
-      const fetch = [0, 1].map(partition => {
+      // Consecutive partitions have a statement of their own.
+      const fetch = (i % 2 === 0 ? [0, 1] : [1, 0]).map(partition => {
         return { partition, offset: 2e8 * random.below(i + 2), maxBytes: 10 * random.below(5) }
       })
       const call = { fetch, maxBytes: 10 * random.below(8) }
@@ -144,7 +146,7 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
     const partitions = await newTopic(20)
     // The callers name the partitions in opposite orders, which must not deadlock.
     const groups = [new Group(partitions), new Group(partitions.toReversed())]
-    const writers = [0, 1, 2, 3].map(id => new Writer(postgres.calls, groups[id % 2], id))
+    const writers = [0, 1, 2, 3].map(id => new Writer(postgres.calls, groups[id % 2], [id]))
     const answers = new Answers()
     for (let round = 0; round <= 25; round++) {
       if (round === 1) postgres.statements.clear()
@@ -160,11 +162,13 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
 test('the suite measures PostgreSQL beside Waymark, or says that it is missing', async () => {
   const { setUp, figures } = await benchSmall(['append'])
   const stores = whyMissing === undefined ? 2 : 1
-  const cases = { append: 6 * stores, producers: 4, fetch: 3 * stores, leaderless: 2 }
+  const cases = { append: 7 * stores, producers: 4, fetch: 5 * stores, leaderless: 2, costs: 6 }
   assert.deepEqual(casesOf(figures), cases)
   assert.deepEqual(setUp.missing, whyMissing ? [{ name: POSTGRES, reason: whyMissing }] : [])
-  for (const { variant, checked, p50Us = 0, details = {} } of figures) {
-    assert.ok(checked > 0 && p50Us > 0 && details[CPU_US] > 0, variant)
+  for (const { workload, variant, checked, p50Us = 0, details = {} } of figures) {
+    assert.ok(checked > 0 && (p50Us > 0 || workload === 'costs') && details[CPU_US] > 0, variant)
   }
+  const [plain, few, many] = figures.slice(-3).map(({ details = {} }) => details)
+  assert.ok(few['log bytes'] > plain['log bytes'] && many[PAIR_BYTES] > 0)
   assert.deepEqual(targetsWithoutValue(figures), [])
 })

@@ -1,6 +1,7 @@
-/** The calls of one thread in the workload `threads`: the same on the main and on other threads. */
+/** The calls of one thread in the workloads `threads` and `costs`, on any kind of thread. */
 import assert from 'node:assert/strict'
 import type { AttachedMetastore, Partition } from '../../../src/index.ts'
+import type { CallKind } from '../../../src/main/cli/tuning/mix.ts'
 import type * as Tuning from '../../../src/main/cli/tuning/workload.ts'
 import { Answers } from '../../harness/answers.ts'
 import { measuredModule } from '../../harness/measured-store.ts'
@@ -15,8 +16,15 @@ const EXTENTS_A_COMMIT = 10
 export type Order =
   | { type: 'prepareLookups'; queries: readonly LookupQuery[] }
   | { type: 'lookUp'; passes: number }
-  | { type: 'prepareCommits'; thread: number; threads: number }
   | { type: 'commit'; count: number; inFlight: number }
+  | {
+      type: 'prepareCalls'
+      partitions?: number
+      thread: number
+      threads: number
+      options?: Tuning.SeatOptions
+    }
+  | { type: 'call'; kind: CallKind; count: number; inFlight: number }
 
 /** The calls that a thread has made and checked, and the hash of its answers. */
 export interface Done {
@@ -44,7 +52,9 @@ export class Calls {
     if (order.type === 'lookUp') return this.#lookUp(order.passes)
     if (order.type === 'commit') return await this.#commit(order.count, order.inFlight)
     if (order.type === 'prepareLookups') return this.#prepareLookups(order.queries)
-    this.#workload = new Workload(this.#store, PARTITIONS, order.thread, order.threads)
+    if (order.type === 'call') return await this.#call(order.kind, order.count, order.inFlight)
+    const { partitions = PARTITIONS, thread, threads, options } = order
+    this.#workload = new Workload(this.#store, partitions, thread, threads, options)
     this.#extents = await this.#workload.resume()
     return { calls: 0, hash: 0 }
   }
@@ -72,14 +82,21 @@ export class Calls {
     return { calls: answers.checked, hash: answers.hash }
   }
 
+  /** The workload checks each answer. */
+  async #call(kind: CallKind, count: number, inFlight: number): Promise<Done> {
+    const workload = this.#workload ?? assert.fail('the calls are not prepared')
+    let begun = 0
+    const caller = async (): Promise<void> => {
+      while (begun++ < count) await workload[kind]()
+    }
+    await Promise.all(Array.from({ length: inFlight }, caller))
+    return { calls: count, hash: 0 }
+  }
+
   /** The store corrects a commit whose offsets do not follow the last ones; commit() then throws. */
   async #commit(count: number, inFlight: number): Promise<Done> {
     const workload = this.#workload ?? assert.fail('the commits are not prepared')
-    let begun = 0
-    const caller = async (): Promise<void> => {
-      while (begun++ < count) await workload.commit()
-    }
-    await Promise.all(Array.from({ length: inFlight }, caller))
+    await this.#call('commit', count, inFlight)
     const answers = new Answers()
     answers.expect((await workload.resume()) - this.#extents, count * EXTENTS_A_COMMIT)
     return { calls: count, hash: answers.hash }

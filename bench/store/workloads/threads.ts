@@ -101,7 +101,7 @@ function commitCase(
     ...{ workload: 'threads', unit: 'commits' },
     variant: `${threads.name}, ${IN_FLIGHT} in flight, fsync`,
     prepare: async () => {
-      await threads.carryOut(thread => ({ type: 'prepareCommits', thread, threads: threads.count }))
+      await threads.carryOut(thread => ({ type: 'prepareCalls', thread, threads: threads.count }))
     },
     run: async () => {
       let syncs = 0
