@@ -1,42 +1,49 @@
 /** The figures of the suite `append`. */
-import { APPENDS } from '../append/appends.ts'
-import { FETCHES } from '../append/fetches.ts'
+import { PAIR_BYTES } from '../append/costs.ts'
 import { APART, LEAST_SHARE, SHARED } from '../append/leaderless.ts'
 import { POSTGRES } from '../append/postgres.ts'
 import { type Blocks, command, latenciesOf, rough, table } from './markdown.ts'
 import { cpuRatio, rateRatio } from './ratios.ts'
-import { cpuUs, detailOf, type Kept, type RunResults } from './results.ts'
+import { cpuUs, detailOf, type Kept } from './results.ts'
 
-const CASES = [
-  ...Object.keys(APPENDS).map(variant => ['append', variant]),
-  ...Object.keys(FETCHES).map(variant => ['fetch', variant]),
-]
-
-/** A table with a row for each case. */
-function compared(run: RunResults, head: string[], cells: (own: Kept, peer: Kept) => string[]) {
-  const rows = CASES.map(([workload, variant]) => [
-    `${workload} ${variant}`,
-    ...cells(run.of(workload, variant), run.of(workload, variant, POSTGRES)),
-  ])
-  return table(head, rows)
+const COST_COLUMNS = {
+  'calling threads, µs': 'callers us',
+  'workers, µs': 'workers us',
+  'main thread, µs': 'main us',
+  'I/O pool and other, µs': 'rest us',
+  'WAL bytes': 'log bytes',
+  'flushed bytes': 'flushed bytes',
 }
 
 export const APPEND_BLOCKS: Blocks = {
   postgres({ append }) {
-    const both = ['Waymark', POSTGRES, 'ratio']
-    const rates = compared(append, ['calls per second', ...both], (own, peer) => [
-      rough(own.median),
-      rough(peer.median),
-      rateRatio(own, peer),
+    const rows = [...append.casesOf('append'), ...append.casesOf('fetch')].map(own => {
+      const peer = append.of(own.workload, own.variant, POSTGRES)
+      return [
+        `${own.workload} ${own.variant}`,
+        ...[rough(own.median), rough(peer.median), rateRatio(own, peer)],
+        ...[rough(cpuUs(own)), rough(cpuUs(peer)), cpuRatio(own, peer)],
+        ...[own, peer].map(figure => latenciesOf(figure).join('; ')),
+      ]
+    })
+    const theirs = `${POSTGRES}'s`
+    const head = [
+      ...['call', 'per second', theirs, 'ratio'],
+      ...['µs of CPU time', theirs, 'ratio', 'p50; p99, ms', theirs],
+    ]
+    return `${command(append)}\n\n${table(head, rows)}`
+  },
+
+  'append costs'({ append }) {
+    const figures = append.casesOf('costs')
+    const rows = figures.map(figure => [
+      figure.variant,
+      ...Object.values(COST_COLUMNS).map(name => rough(detailOf(figure, name))),
     ])
-    const times = compared(append, ['µs of CPU time for a call', ...both], (own, peer) => [
-      rough(cpuUs(own)),
-      rough(cpuUs(peer)),
-      cpuRatio(own, peer),
-    ])
-    const head = ['latency, ms', 'p50', 'p99', `${POSTGRES}'s p50`, `${POSTGRES}'s p99`]
-    const latencies = compared(append, head, (...figures) => figures.flatMap(latenciesOf))
-    return [command(append), rates, times, latencies].join('\n\n')
+    const sizes = figures
+      .flatMap(({ details }) => details?.[PAIR_BYTES] ?? [])
+      .map(bytes => `After a compaction, a pair takes ${rough(bytes)} bytes in SSTables.`)
+    return [table(['call', ...Object.keys(COST_COLUMNS)], rows), ...sizes].join('\n\n')
   },
 
   leaderless({ append }) {

@@ -117,10 +117,7 @@ export const BROKER_BLOCKS: Blocks = {
     ]
     const compared = table(
       ['case', 'Waymark', 'Kafka'],
-      [
-        row('time from the start of the process until kafkajs has a message', 'start', 'directory'),
-        row('longest pause of a producer when one of three brokers is killed', 'killed', ''),
-      ],
+      [row('longest pause of a producer when one of three brokers is killed', 'killed', '')],
     )
     const restore = features.of('restore')
     const megabytes = rough(detailOf(restore, 'MB of records'), 'MB')
@@ -129,9 +126,14 @@ export const BROKER_BLOCKS: Blocks = {
       `${load} throughput with TLS, relative to plaintext`,
       rough(detailOf(features.of('tls', `${load}*`), 'of that rate')),
     ]
+    const starts = msOf(features.of('start', '', KAFKA)) / msOf(features.of('start', 'directory'))
     const own = table(
       ['case', 'result'],
       [
+        [
+          "Kafka's time from its start until kafkajs has a message, relative to Waymark's",
+          rough(starts),
+        ],
         [
           `time of a restore that recovers ${megabytes} of records from objects, on simulated S3`,
           rough(msOf(restore) / 1000, 's'),

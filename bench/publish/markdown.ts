@@ -19,9 +19,10 @@ export function table(head: readonly Cell[], rows: readonly (readonly Cell[])[])
     .join('\n')
 }
 
-export function command({ head: { run, version } }: RunResults): string {
+export function command({ head: { run, version }, usualVersion }: RunResults): string {
   const lines = ['```sh', `npm run bench -- ${RUNS[run]}`, '```'].join('\n')
-  return `This command measured version ${version}:\n\n<!-- not run: it takes minutes -->\n${lines}`
+  const note = version === usualVersion ? '' : `This command measured version ${version}:\n\n`
+  return `${note}<!-- not run: it takes minutes -->\n${lines}`
 }
 
 /** Two digits, for figures that vary by more than the third. */

@@ -17,7 +17,7 @@ export const BLOCKS: Blocks = {
   'set-up'(results) {
     const heads = Object.values(results).map(({ head }) => head)
     const peers = heads.flatMap(({ peers }) => Object.entries(peers).map(peer => peer.join(' ')))
-    return `All figures are from ${heads[0].machine}. The other programs are ${[...new Set(peers)].join(', ')}.`
+    return `All figures are from ${heads[0].machine}. They are of Waymark ${results.store.usualVersion}, unless their command names another version. The other programs are ${[...new Set(peers)].join(', ')}.`
   },
 }
 

@@ -20,15 +20,15 @@ export function cpuRatio(own: Kept, peer: Kept): string {
 
 /**
  * The median of the rounds' ratios with their range. It is bold if the peer is faster in all
- * rounds, and replaced by the word "level" if the range includes 1.
+ * rounds, and marked with the word "level" if the range includes 1.
  */
 export function ratioCell(ratios: readonly number[]): string {
   const [least, middle, most] = [Math.min(...ratios), median(ratios), Math.max(...ratios)]
   const text = middle < 1 ? `**${digitsOf(middle)}**` : digitsOf(middle)
-  if (ratios.length === 1)
-    return Math.abs(middle - 1) < NOISE ? `level (${digitsOf(middle)})` : text
+  const level = `${digitsOf(middle)}, level`
+  if (ratios.length === 1) return Math.abs(middle - 1) < NOISE ? level : text
   const range = `(${digitsOf(least)} to ${digitsOf(most)})`
-  return least <= 1 && most >= 1 ? `level ${range}` : `${text} ${range}`
+  return least <= 1 && most >= 1 ? `${level} ${range}` : `${text} ${range}`
 }
 
 /** No ratio is rounded to 1, so that a reader sees on which side it is. */

@@ -29,10 +29,18 @@ interface Head {
 export class RunResults {
   readonly head: Head
   readonly figures: Kept[]
+  /** The version that most runs have measured, which the manual names only once. */
+  readonly usualVersion: string
 
-  constructor(head: Head, figures: Kept[]) {
+  constructor(head: Head, figures: Kept[], usualVersion: string = head.version) {
     this.head = head
     this.figures = figures
+    this.usualVersion = usualVersion
+  }
+
+  /** Waymark's figures of a workload, in the order of their measurement. */
+  casesOf(workload: string): Kept[] {
+    return this.figures.filter(one => one.workload === workload && one.store === WAYMARK)
   }
 
   /**
@@ -106,7 +114,11 @@ export class Results {
     const machineOf = (run: RunName): string => this.#runs.get(run)?.head.machine ?? 'not measured'
     const machines = new Set(RUN_NAMES.map(machineOf))
     if (machines.size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
-      return Object.fromEntries(this.#runs) as AllResults
+      const runs = [...this.#runs.values()]
+      const usual = mostFrequent(runs.map(({ head }) => head.version))
+      return Object.fromEntries(
+        runs.map(({ head, figures }) => [head.run, new RunResults(head, figures, usual)]),
+      ) as AllResults
     }
     const lines = [...machines].map(
       machine => `${RUN_NAMES.filter(run => machineOf(run) === machine).join()}: ${machine}`,
@@ -119,6 +131,11 @@ export class Results {
     const rows = runs.flatMap(({ head, figures }) => [head, ...figures])
     return rows.map(row => `${JSON.stringify(row)}\n`).join('')
   }
+}
+
+function mostFrequent(texts: readonly string[]): string {
+  const countOf = (text: string): number => texts.filter(other => other === text).length
+  return texts.toSorted((a, b) => countOf(b) - countOf(a))[0]
 }
 
 function rounded(_: string, value: unknown): unknown {

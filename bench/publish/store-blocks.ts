@@ -282,10 +282,10 @@ export const STORE_BLOCKS: Blocks = {
       rare: 'three extents in a partition',
     }
     return table(
-      ['bytes for an extent', 'in SSTables', 'in SSTables of data format 3', 'in table memory'],
+      ['bytes for an extent', 'in SSTables', 'in table memory'],
       Object.entries(sets).map(([workload, name]) => [
         name,
-        ...['data format 4', 'data format 3', 'table memory'].map(detail =>
+        ...['data format 4', 'table memory'].map(detail =>
           rough(detailOf(tables.of(workload), detail)),
         ),
       ]),

@@ -35,7 +35,9 @@ test('no page is written from runs of two machines, or without a run', () => {
   assert.throws(() => new Results('').all(), /scale,sustained,store,.*: not measured/)
 })
 
-test('the page names the version of each run', () => {
+test('the page names the usual version once, and that of each other run', () => {
+  const same = new Results(recorded.replace(/"version":"[^"]*"/g, '"version":"0.0.2"')).all()
+  assert.equal(withFigures(read('docs/run/benchmarks.md'), same).split('0.0.2').length, 2)
   // The figures of the run `tables` are sizes of formats, on another page.
   for (const run of RUN_NAMES.filter(name => name !== 'tables')) {
     const mixed = recorded.replace(new RegExp(`("run":"${run}","version":)"[^"]*"`), '$1"0.0.1"')
@@ -58,10 +60,10 @@ test('a ratio is level if its range includes 1, and bold if the peer wins each r
     [[4.4, 3.5, 12.3], '4.4 (3.5 to 12)'],
     [[0.7, 0.999, 0.83], '**0.83** (0.7 to 0.99)'],
     [[1.002, 1.04, 1.3], '1.04 (1.01 to 1.3)'],
-    [[0.9, 0.97, 1.1], 'level (0.9 to 1.1)'],
-    [[0.99, 2, 3], 'level (0.99 to 3)'],
-    [[0.5, 1], 'level (0.5 to 1)'],
-    [[0.97], 'level (0.97)'],
+    [[0.9, 0.97, 1.1], '0.97, level (0.9 to 1.1)'],
+    [[0.99, 2, 3], '2, level (0.99 to 3)'],
+    [[0.5, 1], '0.75, level (0.5 to 1)'],
+    [[0.97], '0.97, level'],
     [[0.5], '**0.5**'],
     [[12.3], '12'],
   ]
@@ -85,5 +87,5 @@ test('a recorded ratio compares the cases round by round', async () => {
     .split('\n', 3)
     .map((line): Kept => JSON.parse(line))
   assert.equal(rateRatio(own, peer), '3 (2 to 4)')
-  assert.equal(cpuRatio(own, peer), 'level (0.5 to 1.3)')
+  assert.equal(cpuRatio(own, peer), '0.5, level (0.5 to 1.3)')
 })

@@ -39,26 +39,32 @@ test('the limit of the main thread follows from the measured times', () => {
   assert.ok(page.includes(claim), `the page must say: ${claim}`)
 })
 
-test('bytes of a commit in the log, in a memtable and in a table', async () => {
-  await using shell = await Shell.open()
-  await using store = await Metastore.open({
-    dataDir: shell.path('data'),
-    objectStore: 'memory:bytes',
-    shards: 1,
+for (const [row, kind, producers] of [
+  ['a commit of ten extents', 'commit', 0],
+  ['an append of ten batches', 'append', 0],
+  ['the same with four producers in each partition', 'append', 4],
+] as const) {
+  test(`bytes in the log, in a memtable and in a table: ${row}`, async () => {
+    await using shell = await Shell.open()
+    await using store = await Metastore.open({
+      dataDir: shell.path('data'),
+      objectStore: `memory:bytes-${kind}-${producers}`,
+      shards: 1,
+    })
+    const workload = new Workload(store, 125, 0, 1, { producers })
+    const commits = 10_000
+    for (let done = 0; done < commits; done += 250) {
+      await Promise.all(Array.from({ length: 250 }, () => workload[kind]()))
+    }
+    const [{ logBytes, memtableBytes }] = (await store.status()).shards
+    await store.flush()
+    const { flushedBytes, tableMemoryBytes } = (await store.status()).storage
+    expectRow(
+      row,
+      [logBytes, memtableBytes, flushedBytes, tableMemoryBytes].map(bytes => bytes / commits),
+    )
   })
-  const workload = new Workload(store, 125)
-  const commits = 10_000
-  for (let done = 0; done < commits; done += 250) {
-    await Promise.all(Array.from({ length: 250 }, () => workload.commit()))
-  }
-  const [{ logBytes, memtableBytes }] = (await store.status()).shards
-  await store.flush()
-  const { flushedBytes, tableMemoryBytes } = (await store.status()).storage
-  expectRow(
-    'a commit of ten extents',
-    [logBytes, memtableBytes, flushedBytes, tableMemoryBytes].map(bytes => bytes / commits),
-  )
-})
+}
 
 test('requests to the bucket of a tail object, a flush, a compaction and a collection', async t => {
   await using shell = await Shell.open()
