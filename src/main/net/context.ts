@@ -38,6 +38,8 @@ export interface TransportHandlers {
   onRequest(request: IncomingRequest): void
   /** The connection that this node makes to a peer was established, or has ended. */
   onLink(peer: number, isUp: boolean): void
+  /** The connection that a peer has made to this node has ended. */
+  onCallerGone?(peer: number): void
 }
 
 /** Counters of all connections of a transport since it began to listen. */
@@ -77,11 +79,12 @@ export function netContext(
     nodeId,
     rack,
     wireVersions,
+    isStateless = false,
     logger,
     clock = SYSTEM_CLOCK,
   } = options
   return {
-    identity: { clusterId, fingerprint, nodeId, rack, wireVersions },
+    identity: { clusterId, fingerprint, nodeId, rack, wireVersions, isStateless },
     limits: limitsOf(options),
     clock,
     random: options.random ?? Math.random,

@@ -32,6 +32,8 @@ export interface TransportOptions {
   readonly wireVersions?: VersionRange
   /** Port 0: any free port. */
   readonly listen: PeerAddress
+  /** The node only dials, and ignores `listen`. */
+  readonly isStateless?: boolean
   /** Mutual TLS with certificates. With neither `tls` nor `secret`, connections are plain TCP. */
   readonly tls?: TlsOptions | undefined
   /** For TLS with a key that is derived from this text. With `tls`, a member needs both. */
@@ -57,6 +59,8 @@ export const TRANSPORT_LIMITS = {
   strangersMax: 256,
   /** Members that are connected to this node. */
   membersMax: 128,
+  /** Stateless nodes that are connected. They count apart, so that they lock out no member. */
+  statelessMax: 1024,
   /**
    * Bytes that wait for the socket of one connection, 32 MiB. Beyond this, Raft messages are
    * dropped and requests refused; beyond four times as much, the connection is closed.

@@ -556,6 +556,18 @@ test('more members than there may be are refused', async () => {
   await one.transport.close()
 })
 
+test('stateless nodes have a limit of their own, and lock out no member', async () => {
+  const one = await Member.start(1, { limits: { membersMax: 1, statelessMax: 2 } })
+  const fleet = await Promise.all([7, 8, 9].map(id => Member.start(id, { isStateless: true })))
+  for (const { transport } of fleet) transport.setPeers(new Map([[1, one.address]]))
+  await until(() => one.count('crowded') > 0)
+  assert.equal(one.transport.callers.size, 2)
+  const member = await connectRaw(2, one)
+  await until(() => one.transport.isReachable(2))
+  member.socket.destroy()
+  await closeAll([one, ...fleet])
+})
+
 test('peers change while it runs: new, moved and gone', async () => {
   const one = await Member.start(1, { limits: QUICK })
   const two = await Member.start(2)
