@@ -25,6 +25,7 @@ import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
 import { START_MUTANTS } from './rules/starts.ts'
+import { STATELESS_MUTANTS } from './rules/stateless.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
@@ -40,6 +41,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...REPORT_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
+  ...STATELESS_MUTANTS,
   ...MISS_MUTANTS,
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,

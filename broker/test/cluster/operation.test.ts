@@ -102,6 +102,14 @@ test('a start that cannot succeed says why', TIMEOUT, async () => {
     code: 'INVALID_REQUEST',
     message: /^topics\.a\.records: one broker of several cannot write them/,
   })
+  const stateless = { members: [members.member(1)] }
+  await assert.rejects(
+    Broker.start({ metastore: { dataDir, objectStore: 'memory:unused', stateless } }),
+    {
+      code: 'INVALID_REQUEST',
+      message: /^metastore is stateless/,
+    },
+  )
   await using other = await Broker.start()
   assert.equal(other.store.shardCount, 1)
   const listen = { port: Number(other.address.split(':')[1]) }

@@ -68,7 +68,9 @@ export class LeaderSearch implements Search {
     this.#isAnnouncing = true
     microtask(() => {
       this.#isAnnouncing = false
-      for (const member of this.#reachable()) void this.exchange(member)
+      // Stateless nodes are only among the callers.
+      const callers = this.#context.transport.callers?.keys() ?? []
+      for (const peer of new Set([...this.#reachable(), ...callers])) void this.exchange(peer)
     })
   }
 

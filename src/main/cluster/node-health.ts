@@ -27,6 +27,7 @@ export interface NodeHealthOptions extends WitnessesOptions {
   readonly clusterId: string
   readonly electionTimeoutMs: number
   readonly tickMs: number
+  readonly isStateless?: boolean
   readonly disk: DiskLog
   readonly shards: readonly LocalShard[]
   readonly io: WatchedIo
@@ -61,8 +62,10 @@ export class NodeHealth extends Health {
       pace,
       () => others !== undefined && !options.makesTables(),
     )
+    // Stateless nodes share their scratch keys, or each killed one could leave its own behind.
+    const owner = options.isStateless ? 0 : nodeId
     // A node that is alone has nobody to compare with, and requests to the bucket cost money.
-    const bucket = others ? [new BucketPart(options.io, pace, clusterId, nodeId)] : []
+    const bucket = others ? [new BucketPart(options.io, pace, clusterId, owner)] : []
     super({ pace, parts: [disk, workers, ...bucket], others, logger, isCutOff, onSick })
     this.pace = pace
     this.workers = workers

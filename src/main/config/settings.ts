@@ -9,10 +9,11 @@ import {
 
 /** The options that name a cluster in a bucket. */
 export const OF_THE_BUCKET = ['objectStore', 's3', 'gcs', 'azure', 'clusterId'] as const
-export const OF_ONE_NODE: readonly ['dataDir', ...typeof OF_THE_BUCKET, 'cluster'] = [
+export const OF_ONE_NODE: readonly ['dataDir', ...typeof OF_THE_BUCKET, 'cluster', 'stateless'] = [
   'dataDir',
   ...OF_THE_BUCKET,
   'cluster',
+  'stateless',
 ]
 
 export type BucketOptions = Pick<MetastoreOptions, (typeof OF_THE_BUCKET)[number]>

@@ -3,13 +3,15 @@ import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
-import type { ClusterOptions } from '../../../src/main/options/cluster-options.ts'
+import type { ClusterOptions, StatelessOptions } from '../../../src/main/options/cluster-options.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { rememberKeys } from '../../support/remembered-keys.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { TestNetwork } from './test-network.ts'
 
 rememberKeys()
+
+const SECRET = 'a secret of the tests'
 
 let clusters = 0
 
@@ -95,13 +97,26 @@ export class TestCluster implements AsyncDisposable {
         })),
         electionTimeoutMs: 300,
         heartbeatIntervalMs: 50,
-        ...(this.#settings.cluster?.tls === undefined && { secret: 'a secret of the tests' }),
+        ...(this.#settings.cluster?.tls === undefined && { secret: SECRET }),
         ...(this.#settings.racks && { rack: this.#settings.racks[nodeId - 1] }),
         ...this.#settings.cluster,
       },
     })
     this.nodes.set(nodeId, node)
     return node
+  }
+
+  /** The options of a stateless node, with a new dataDir. */
+  statelessOptions(changes: Partial<StatelessOptions> = {}): MetastoreOptions {
+    const { tls } = this.#settings.cluster ?? {}
+    const members = this.ports.map((port, i) => ({ nodeId: i + 1, host: '127.0.0.1', port }))
+    return {
+      dataDir: join(this.directory, randomUUID()),
+      objectStore: this.bucket,
+      clusterId: this.#clusterId,
+      ...this.#options,
+      stateless: { members, ...(tls ? { tls } : { secret: SECRET }), ...changes },
+    }
   }
 
   /** Starts one more node, which is no member yet. @returns its address */
