@@ -14,7 +14,7 @@
 
 import type { Manifest } from '../../codec/bucket/manifest.ts'
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { corruption, invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { corruption, MetastoreError } from '../../codec/errors.ts'
 import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RowBatchBuilder, RowBatchReader } from '../../codec/row-batch.ts'
 import { formatUuid } from '../../codec/uuid.ts'
@@ -28,6 +28,7 @@ import { executeWrite } from '../writes/state-machine.ts'
 import { TopicRemovals } from '../writes/topic-removals.ts'
 import { setStartOffsets, type Truncation, type TruncationOutcome } from '../writes/truncation.ts'
 import type { WriteContext } from '../writes/write-context.ts'
+import { expectFitting, tooLarge } from '../writes/write-size.ts'
 import type { TableRegistry } from './table-registry.ts'
 
 /** A caller may try again after this time when too many memtables wait for their flush. */
@@ -197,6 +198,7 @@ export class Shard {
     return {
       view: this.view(),
       rows: this.#rows.begin(uuid, this.#sequence + 1),
+      memtableWords: this.#active.memtable.arena.words.length,
       heads,
       removals: this.#removals,
       term: this.#term,
@@ -342,6 +344,8 @@ export class Shard {
   #makeRoom(rows: number, keyBytes: number, valueBytes: number): void {
     if (this.#active.memtable.hasRoomFor(rows, keyBytes, valueBytes)) return
     if (this.#active.memtable.rowCount === 0) throw tooLarge(rows, keyBytes + valueBytes)
+    // A write that can never fit must not cause a flush, or be told to retry.
+    expectFitting(this.#rows, this.#active.memtable.arena.words.length)
     if (!this.#freeze()) {
       throw new MetastoreError(
         'OVERLOADED',
@@ -373,10 +377,4 @@ export class Shard {
     this.#options.onFrozen(frozen.id, frozen.lastSequence)
     return true
   }
-}
-
-function tooLarge(rows: number, sizeBytes: number): MetastoreError {
-  return invalidRequest(
-    `the request makes ${rows} rows of ${sizeBytes} bytes, more than a memtable or the log holds`,
-  )
 }
