@@ -98,3 +98,17 @@ test('a failed refill fails only the callers that have waited for all of it', as
   await turn()
   assert.deepEqual((await take(6)).slice(-2), ['1.9', '3.0'])
 })
+
+test('a rejected id empties the stock once, and other errors do not', async t => {
+  const { stock, take } = stockOf(t)
+  const reject = (text: string) => stock.noteFailure(new MetastoreError('CONFLICT', text))
+  assert.deepEqual(await take(2), ['0.0', '0.1'])
+  stock.noteFailure('aborted')
+  reject('object 0.0 is already committed')
+  reject('object 7.7 is not preregistered')
+  assert.deepEqual(await take(1), ['0.2'])
+  reject('the preregistration of object 0.0 has expired')
+  assert.deepEqual(await take(1), ['1.0'])
+  reject('the preregistration of object 0.1 has expired')
+  assert.deepEqual(await take(1), ['1.1'])
+})

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { type AppendRequest, Metastore, roomOf } from '../../../src/index.ts'
+import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { appending } from '../../releases/appending.ts'
 import { Scrape } from '../../support/scrape.ts'
@@ -299,6 +300,57 @@ test('the largest calls are taken, also by a small memtable', async () => {
   const offsets = await store.append(requestOf(await store.newObjectId(TP), many))
   assert.ok(offsets.every(({ baseOffset }, i) => baseOffset === i))
   assert.equal((await store.getSize(TP)).extentCount, 1)
+})
+
+test('a call that is too large ends at the limit, names it, and changes nothing', async () => {
+  await using own = await openStore({ memtableBytesMax: 65_536 })
+  const { store } = own
+  const wide = Array.from({ length: 30_000 }, (_, i) => ({ topicPartition: partitionOf(i) }))
+  const objectId = await store.newObjectId(TP)
+  // All partitions would make 90 000 rows.
+  const message = /at least 5\d{4} rows .* roomOf\(\) is at most store\.writeRoomMax/
+  await assert.rejects(store.append(requestOf(objectId, wide)), {
+    code: 'INVALID_REQUEST',
+    message,
+  })
+  const [{ baseOffset }] = await store.append(requestOf(objectId, [{}]))
+  assert.deepEqual([baseOffset, await store.listPartitions(TP.topicId)], [0, [0]])
+})
+
+test('a write that is too large is rejected as such, however often, while no flush succeeds', async () => {
+  const objectStore = new MemoryObjectStore()
+  await using own = await openStore({ memtableBytesMax: 65_536, objectStore })
+  const put = objectStore.put.bind(objectStore)
+  objectStore.put = (key, ...rest) =>
+    key.endsWith('.sst') ? Promise.reject(new Error('down')) : put(key, ...rest)
+  const value = new Uint8Array(500_000)
+  const puts = Array.from({ length: 10 }, (_, i) => ({ type: 'put' as const, key: `${i}`, value }))
+  for (let i = 0; i < 8; i++) {
+    await append(own.store, {})
+    await assert.rejects(own.rows.batch(TP, puts), { code: 'INVALID_REQUEST', message: /roomOf/ })
+  }
+})
+
+test('ids that a jump of the clock has expired fail one write, and then leave the stock', async t => {
+  await using own = await openStore({ garbageDelayMs: 0 })
+  const { store } = own
+  const commit = async (): Promise<unknown> => {
+    const objectId = await store.objectBuilder({ reserve: 100 }).objectFor(OTHER)
+    const offset = (await store.getOffsets(OTHER).catch(() => undefined))?.nextOffset ?? 0
+    return await store.addObjects(appending(OTHER, offset, objectId))
+  }
+  await commit()
+  // A second collection also removes the rows of the expired ids.
+  for (const [write, collections, message] of [
+    [commit, 1, /has expired/],
+    [() => append(store, {}), 2, /is not preregistered/],
+  ] as const) {
+    const { mock } = t.mock.method(clock, 'wallMs', () => workerClock.now() + 2 * HOUR_MS)
+    for (let i = 0; i < collections; i++) await store.flush().then(() => store.collectGarbage())
+    mock.restore()
+    await assert.rejects(write(), { code: 'CONFLICT', message })
+    for (let i = 0; i < 5; i++) await write()
+  }
 })
 
 test('the stock of ids follows the demand', async t => {
