@@ -8,6 +8,7 @@
  * integer with what the block's head tells, so a reader that keeps it need not load the head.
  */
 
+import { ByteReader } from '../bytes.ts'
 import {
   BASE_OFFSET,
   decodeFound,
@@ -20,6 +21,7 @@ import {
 import { ROW_TYPE, TP_BYTES } from '../keys.ts'
 import type { WalkedExtent } from '../located-extent.ts'
 import type { BlockBytes } from './block-cursor.ts'
+import type { PackCursor } from './pack-cursor.ts'
 import { findInPack, type Prefetcher } from './pack-lookups.ts'
 import {
   BLOCK_HEAD_BYTES,
@@ -212,6 +214,19 @@ function findInPackRow(
   while (at < end && bytes[at] > 127) at++
   at++
   return at + length > end ? NEEDS_CURSOR : findInPack(view, at, length, offset, sequence)
+}
+
+/** Opens the row in which findInRow() has found an extent. @returns false if it is no pack */
+export function openPack(pack: PackCursor, block: BlockBytes, row: number): boolean {
+  const { bytes, view, start, end } = block
+  const shape = shapeOf(block)
+  if (!isPackRow(view, start, shape, row)) return false
+  const keyEnd = rowStartOf(view, start, shape, row) + 1 + (shape & REST_MASK)
+  const reader = new ByteReader(bytes, 'block', keyEnd, end)
+  const length = reader.varint() - 1
+  // The sequence of the stored row lies before its value.
+  reader.varint()
+  return pack.open(view, reader.position, length)
 }
 
 /** False for every pack. */

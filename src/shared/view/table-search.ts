@@ -17,10 +17,12 @@ import {
   baseOffsetOf,
   findInRow,
   isOfPartition,
+  openPack,
   rowAtOrBefore,
   rowCountOf,
   shapeOf,
 } from '../../codec/table/extent-block.ts'
+import type { PackCursor } from '../../codec/table/pack-cursor.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { type ColdRead, misses } from '../tables/cold-read.ts'
 import { FOUND, NOT_HERE, type Outcome, UNCLEAR } from '../tables/offset-lookup.ts'
@@ -65,6 +67,9 @@ export class TableSearch {
   /** The result of #findRows(). */
   #first = 0
   #end = 0
+  /** Where the extent was FOUND. */
+  #block: BlockBytes | undefined = undefined
+  #row = 0
 
   /** @param deletedAt what the memtables have told */
   constructor(
@@ -195,7 +200,20 @@ export class TableSearch {
       return NOT_HERE
     }
     const passed = lastDeletePassed(this.#trail, this.#stop, this.#offset)
-    return found[BASE_OFFSET] <= Math.max(this.#deletedAt, passed) ? UNCLEAR : FOUND
+    this.#deletedAt = Math.max(this.#deletedAt, passed)
+    if (found[BASE_OFFSET] <= this.#deletedAt) return UNCLEAR
+    this.#block = block
+    this.#row = row
+    return FOUND
+  }
+
+  /**
+   * Right after run(): opens the pack of the extent that was FOUND.
+   * @returns false if it has none, or if a newer source has a row from `from` up to the offset
+   */
+  openPack(pack: PackCursor, from: number): boolean {
+    if (this.#block === undefined || this.#deletedAt >= from) return false
+    return openPack(pack, this.#block, this.#row)
   }
 
   /** As run(). Undefined: no table has the extent, or it is UNCLEAR. */

@@ -13,6 +13,7 @@ import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { runRead } from '../../../src/shared/reads/index.ts'
 import type { TableHandle } from '../../../src/shared/tables/table-handle.ts'
 import { ShardView } from '../../../src/shared/view/shard-view.ts'
+import { TableSearch } from '../../../src/shared/view/table-search.ts'
 import { Dice } from '../../support/dice.ts'
 import { appended, EMPTY_LOG, type Log } from '../../support/model/log-history.ts'
 import { LAYOUTS, type TableOptions, tableOf, tablesOf } from '../../support/rows/tables.ts'
@@ -140,4 +141,17 @@ test('the ends of a log are searched once, while only appends follow', t => {
     runRead(tree.view(), 'planFetch', [{ place, offset: nextOffset, maxBytes: 1, call }])
   }
   assert.equal(searches.callCount(), 1)
+})
+
+test('a backlog takes two lookups for each pack', t => {
+  const dice = new Dice(1)
+  const tree = new Tree({ version: 7, packRows: { min: 2, max: 20 } })
+  const log = appended(EMPTY_LOG, dice, idsOf(dice, 200))
+  tree.write(0, () => log)
+  tree.freeze()
+  tree.flush()
+  const lookups = t.mock.method(TableSearch.prototype, 'run').mock
+  const query = { place: new ExtentsPlace(tpOf(0)), offset: 0, maxBytes: call.maxBytes, call }
+  assert.deepEqual(runRead(tree.view(), 'planFetch', [query]).plans, [log])
+  assert.equal(lookups.callCount(), 20)
 })

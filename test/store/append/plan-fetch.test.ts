@@ -144,7 +144,7 @@ test('a fetch of many extents in cached tables copies no block', async t => {
   const plans = await store.planFetch(partitions.map(tp => at(0, tp)))
   assert.deepEqual(basesOf(plans), new Array(12).fill([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]))
   const isCopy = blocks.calls.map(({ result }) => result?.bytes.buffer instanceof ArrayBuffer)
-  assert.deepEqual([isCopy.length >= 120, isCopy.includes(true)], [true, false])
+  assert.deepEqual([isCopy.length >= 24, isCopy.includes(true)], [true, false])
 })
 
 for (const readPath of ['auto', 'worker'] as const) {
