@@ -194,7 +194,8 @@ export class ShardThreads {
 
   /** Whether calls wait for their answers. */
   get isBusy(): boolean {
-    return this.#isAwaited() || this.#loader.isBusy || this.shards.some(shard => !shard.isIdle)
+    if (this.#isAwaited() || this.#loader.isBusy) return true
+    return this.shards.some(shard => !shard.isIdle || shard.here.plans.isBusy)
   }
 
   /** Writes that have no answer yet. */
