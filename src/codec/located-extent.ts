@@ -36,6 +36,7 @@ export interface LocatedExtents {
 export const ENDS: number = 0x80808080 | 0
 /** The numbers of the row that decodeNumbers() has read last, in their order. */
 export const numbers: Float64Array = new Float64Array(6)
+const SIZE_BYTES = 3
 /** The object's id comes before this number. */
 const FOOTER_POSITION = 4
 
@@ -168,6 +169,12 @@ export class WalkedExtent {
     this.objectSizeBytes = numbers[5]
     return this
   }
+}
+
+/** The `sizeBytes` of an extent's row. */
+export function extentSizeAt(view: DataView, valueStart: number): number {
+  decodeNumbers(view, valueStart)
+  return numbers[SIZE_BYTES]
 }
 
 /**

@@ -1,5 +1,10 @@
-/** The calls of one thread that wait for appends. It limits them, and ends them with the store. */
+/**
+ * The calls of one thread that wait for appends. It limits them, resumes the woken ones in their
+ * order, and ends them with the store.
+ */
 import { MetastoreError } from '../../codec/errors.ts'
+import { Queue } from './queue.ts'
+import { SharedThread } from './shared-thread.ts'
 
 export const WAITS_MAX = 100_000
 /** The partitions of all waiting calls together. */
@@ -8,12 +13,16 @@ const RETRY_AFTER_MS = 100
 
 export interface OpenWait {
   readonly partitionCount: number
+  /** Follows OpenWaits.wake(), also if the wait has ended meanwhile. */
+  resume(): void
   /** @param failure undefined: the call returns what it has */
   end(failure?: unknown): void
 }
 
 export class OpenWaits {
   readonly #waits = new Set<OpenWait>()
+  readonly #woken = new Queue<OpenWait>()
+  readonly #thread = new SharedThread()
   #partitionCount = 0
   #hasEnded = false
 
@@ -38,6 +47,23 @@ export class OpenWaits {
 
   remove(wait: OpenWait): void {
     if (this.#waits.delete(wait)) this.#partitionCount -= wait.partitionCount
+  }
+
+  /** Resumes the wait after the present step. Many woken waits let the event loop turn. */
+  wake(wait: OpenWait): void {
+    this.#woken.push(wait)
+    if (this.#woken.length === 1) void this.#resumeAll()
+  }
+
+  async #resumeAll(): Promise<void> {
+    for (let wait = this.#woken.peek(); wait !== undefined; wait = this.#woken.peek()) {
+      // The callers of earlier waits go on meanwhile, so their time counts too.
+      await (this.#thread.isOverdue(wait.partitionCount)
+        ? this.#thread.later(undefined)
+        : undefined)
+      wait.resume()
+      this.#woken.shift()
+    }
   }
 
   /** @param failure undefined: the store closes in order */

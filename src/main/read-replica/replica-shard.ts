@@ -5,7 +5,7 @@ import { type CorruptionPlace, invalidRequest, MetastoreError } from '../../code
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import type { ApiShard } from '../api/router.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import type { LogWatcher } from '../shard/log-watches.ts'
+import type { LogWatcher } from '../shard/watch-index.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 
 export class ReplicaShard implements ApiShard {
@@ -52,8 +52,8 @@ export class ReplicaShard implements ApiShard {
     throw invalidRequest('a read replica cannot watch records; the nodes of its cluster can')
   }
 
-  watchLogs(watcher: LogWatcher, sequence: number): void {
-    this.local.logWatches.add(watcher, sequence)
+  watchLogs(watcher: LogWatcher): void {
+    this.local.logWatches.add(watcher)
   }
 
   unwatchLogs(watcher: LogWatcher): void {

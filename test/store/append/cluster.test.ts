@@ -116,8 +116,7 @@ test('a waiting fetch never goes back to an older state than it has read', async
   const older = t.mock.method(ReadsHere.prototype, 'searchCommitted', () => behind, { times: 1 })
   await append(cluster.node(1), {})
   await until(() => older.mock.callCount() === 1)
-  await append(cluster.node(1), {})
-  assert.deepEqual(basesOf(await waiting), [[1, 2]])
+  assert.deepEqual(basesOf(await waiting), [[1]])
 })
 
 test('a node without a replica waits too, with one poll for all its fetches', async t => {

@@ -9,8 +9,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { RowBatchReader } from '../../../src/codec/row-batch.ts'
 import { type FetchRequest, Metastore, ReadReplica } from '../../../src/index.ts'
+import { FetchWait, LAST_READ_MS } from '../../../src/main/api/fetch-wait.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { ReadsHere } from '../../../src/main/shard/reads-here.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { BlockCacheReader } from '../../../src/shared/tables/block-cache.ts'
 import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
@@ -163,6 +165,64 @@ for (const readPath of ['auto', 'worker'] as const) {
   })
 }
 
+for (const isAttached of [false, true]) {
+  test(`a wait reads only when it may have minBytes${isAttached ? ', attached' : ''}`, async t => {
+    await using own = await openStore()
+    const { store } = own
+    await using attached = await Metastore.attach(store.share())
+    await append(store, {})
+    const requests = await Promise.all(Array.from({ length: 30 }, () => newRequest(store, {})))
+    const waiting = (isAttached ? attached : store).planFetch([at(1)], { ...LONG, minBytes: 300 })
+    await until(() => isWatched(store))
+    await store.append(requests[0])
+    const results = t.mock.method(FetchWait.prototype, 'resume').mock
+    for (const request of requests.slice(1)) await store.append(request)
+    assert.equal(basesOf(await waiting)[0].length, 30)
+    // The refill of the ids may fall between the first read and the watch.
+    assert.ok(results.callCount() <= 2, `${results.callCount()} reads`)
+  })
+}
+
+for (const readPath of ['auto', 'worker'] as const) {
+  test(`the end of a wait returns the bytes below minBytes, with readPath ${readPath}`, async t => {
+    await using own = await openStore({ readPath })
+    const { store } = own
+    await append(store, {})
+    const { setTimeout } = clock
+    const timers = t.mock.method(clock, 'setTimeout', (task: () => void, ms: number) =>
+      // A busy machine must not cut the last read short.
+      setTimeout(task, ms === LAST_READ_MS ? 30_000 : ms),
+    ).mock
+    const [timed, closed] = [1, 2].map(() => store.planFetch([at(1)], { ...LONG, minBytes: 999 }))
+    await until(() => engineOf(store).waits.count === 2)
+    await append(store, {})
+    const [timer] = timers.calls.filter(({ arguments: [, ms = 0] }) => ms > 3_500_000)
+    timer.arguments[0]?.()
+    assert.deepEqual(basesOf(await timed), [[1]])
+    await append(store, {})
+    await store.close()
+    assert.deepEqual(basesOf(await closed), [[1, 2]])
+  })
+}
+
+test('an append during a later read counts towards minBytes', async () => {
+  await using own = await openStore({ readPath: 'worker' })
+  const { store } = own
+  const request = await newRequest(store, {})
+  const waiting = store.planFetch([at(0)], { ...LONG, minBytes: 20 })
+  await until(() => isWatched(store))
+  const { reads } = engineOf(store).shards[0]
+  const { workerRoute } = reads
+  reads.workerRoute = async (...read) => {
+    reads.workerRoute = workerRoute
+    const found = await workerRoute(...read)
+    await store.append(request)
+    return found
+  }
+  await append(store, {})
+  assert.deepEqual(basesOf(await waiting), [[0, 1]])
+})
+
 test('a wait ends with its time, with an error, or with its signal', async () => {
   await using own = await openStore()
   const { store } = own
@@ -259,11 +319,11 @@ test('waiting calls have limits', async () => {
   const { store } = own
   const { waits } = engineOf(store)
   const overloaded = { code: 'OVERLOADED', message: /the limits are 100000 and 1000000$/ }
-  const wide = { partitionCount: 999_999, end() {} }
+  const wide = { partitionCount: 999_999, resume() {}, end() {} }
   waits.add(wide)
   await assert.rejects(store.planFetch([at(0), at(0, OTHER)], LONG), overloaded)
   waits.remove(wide)
-  for (let i = 1; i < 100_000; i++) waits.add({ partitionCount: 1, end() {} })
+  for (let i = 1; i < 100_000; i++) waits.add({ partitionCount: 1, resume() {}, end() {} })
   const last = store.planFetch([at(0)], LONG)
   await assert.rejects(store.planFetch([at(0)], LONG), overloaded)
   await append(store, {})
