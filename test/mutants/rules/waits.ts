@@ -1,6 +1,7 @@
 /** The rules of fetches that wait: for appends, for slow shards, and for room on a connection. */
 import type { Mutant } from '../mutant.ts'
 
+const FED = 'test/main/shard/fed-log-watches.test.ts'
 const FETCH = 'test/store/append/plan-fetch.test.ts'
 const PARTIAL = 'test/store/append/partial.test.ts'
 
@@ -18,5 +19,33 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     find: 'if (watcher.needsRead) this.count(watcher)',
     replacement: 'void watcher',
     test: [FETCH, 'during a later read counts'],
+  },
+  {
+    rule: "an attached thread's fetch misses no append between two of its polls",
+    file: 'src/main/shard/log-feed.ts',
+    find: 'if (this.#changes.size === 0) {',
+    replacement: 'if (added.length === 0) {',
+    test: [FED, 'between two polls are kept'],
+  },
+  {
+    rule: 'the appends between two polls add up',
+    file: 'src/main/shard/log-feed.ts',
+    find: 'sumOf(this.#changes.get(id), change)',
+    replacement: 'change',
+    test: [FED, 'between two polls are kept'],
+  },
+  {
+    rule: 'a late watcher learns of a change that its thread was told before',
+    file: 'src/main/shard/fed-log-watches.ts',
+    find: 'watcher.changed(anyChange(sequence))',
+    replacement: '',
+    test: [FED, 'no change is lost'],
+  },
+  {
+    rule: 'a failed poll begins a new feed',
+    file: 'src/main/shard/fed-log-watches.ts',
+    find: 'undefined) this.#retryLater()',
+    replacement: 'undefined) this.#planPoll()',
+    test: [FED, 'no change is lost'],
   },
 ]

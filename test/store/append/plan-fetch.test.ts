@@ -342,7 +342,7 @@ test('nothing waits after close(), also if the first read was still in flight', 
   await rejected
 })
 
-test('an attached thread waits for the appends of others, until either side closes', async () => {
+test('an attached thread waits for the appends of others, until either side closes', async t => {
   await using own = await openStore()
   const { store } = own
   await using actor = await Actor.attach(store)
@@ -363,12 +363,17 @@ test('an attached thread waits for the appends of others, until either side clos
   await actor[Symbol.asyncDispose]()
   await until('a terminated thread leaves no watcher', () => !isWatched(store))
 
+  const counted = t.mock.method(FetchWait.prototype, 'count').mock
   for (const closesOwner of [false, true]) {
     await using attached = await Metastore.attach(store.share())
-    const ended = attached.planFetch([at(3)], LONG)
+    const [offset] = await append(store, {})
+    const ended = attached.planFetch([at(Number(offset) + 1)], { ...LONG, minBytes: 999 })
     await until(() => isWatched(store))
+    const bases = await append(store, {})
+    await until(() => counted.calls.some(({ arguments: [change] }) => change.extentCount > 0))
+    counted.resetCalls()
     await (closesOwner ? store : attached).close()
-    assert.deepEqual(basesOf(await ended), [[]])
+    assert.deepEqual(basesOf(await ended), [bases])
     if (!closesOwner) await until(() => !isWatched(store))
   }
 })
