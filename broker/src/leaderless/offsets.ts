@@ -3,11 +3,9 @@ import { type ExtentLocation, MetastoreError, type TopicPartition } from 'waymar
 import { type FoundRecord, findRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing } from '../log/read/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { RecordBatch } from '../protocol/record-batch.ts'
 import { keyOf } from '../upkeep/parts.ts'
 import { Wanted } from './extent-loader.ts'
 import { isConflict, type LogParts, type WritableStore } from './parts.ts'
-import { withOffsets } from './stored-batches.ts'
 
 const LATEST = -1
 const EARLIEST = -2
@@ -27,8 +25,7 @@ export async function findOffset(
   for await (const extent of extentsSince(parts, tp, time, startOffset, nextOffset)) {
     const wanted = new Wanted(extent)
     const found = await loader.load([wanted], async () => {
-      for (const stored of loader.batches(wanted, startOffset)) {
-        const batch = new RecordBatch(withOffsets([stored]))
+      for (const batch of loader.batches(wanted, startOffset)) {
         const record = await findRecord(longWork, batch, time, startOffset)
         if (record !== undefined) return record
       }

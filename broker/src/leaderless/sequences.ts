@@ -16,7 +16,7 @@ import { clock } from 'waymark/internal'
 import { orNothing } from '../log/read/time-search.ts'
 import { crc32c } from '../protocol/crc32c.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { producerIdAt, RecordBatch } from '../protocol/record-batch.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
 import { keyOf } from '../upkeep/parts.ts'
 import { RecentMap } from './collections.ts'
 import { Wanted } from './extent-loader.ts'
@@ -38,10 +38,10 @@ interface Gap {
   /** The epoch of the refused batches, and the producer's state in the store. */
   readonly state: string
   readonly sequence: number
-  refusals: number
+  readonly refusals: number
   /** `Sequences.mark` and the time at the last counted refusal. */
-  mark: number
-  atMs: number
+  readonly mark: number
+  readonly atMs: number
 }
 
 /** The part of a log that a search has not read yet. */
@@ -101,14 +101,15 @@ export class Sequences {
   /** Counts a refusal. */
   #isFinal(key: string, state: string, sequence: number, arrival: number): boolean {
     const atMs = clock.monotonicMs()
-    let gap = this.#gaps.get(key)
-    if (gap?.state !== state || gap.sequence !== sequence) {
-      const isLater = gap?.state === state && isBefore(gap.sequence, sequence)
-      if (isLater && gap !== undefined && atMs - gap.atMs < GIVEN_UP_MS) return false
-      gap = { state, sequence, refusals: 0, mark: 0, atMs }
+    const gap = this.#gaps.get(key)
+    let refusals = 1
+    if (gap?.state === state) {
+      if (isBefore(gap.sequence, sequence) && atMs - gap.atMs < GIVEN_UP_MS) return false
+      if (gap.sequence === sequence) {
+        if (arrival < gap.mark) return false
+        refusals += gap.refusals
+      }
     }
-    if (arrival < gap.mark) return false
-    const refusals = gap.refusals + 1
     if (refusals === REFUSALS_MAX) this.#gaps.delete(key)
     else this.#gaps.set(key, { state, sequence, refusals, mark: ++this.mark, atMs })
     return refusals === REFUSALS_MAX
@@ -124,10 +125,11 @@ export class Sequences {
           throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'the search for an old batch is not done')
         }
         const wanted = new Wanted(extent)
-        const found = await loader.load([wanted], () =>
-          [...loader.batches(wanted, 0)].find(({ bytes }) => isSame(bytes, batch)),
+        const found = await loader.load(
+          [wanted],
+          () => [...loader.batches(wanted, 0)].find(stored => isSame(stored, batch))?.baseOffset,
         )
-        if (found !== undefined) return found.baseOffset
+        if (found !== undefined) return found
         sizeBytes += extent.sizeBytes
         pass.from = extent.lastOffset + 1
       }
@@ -154,9 +156,9 @@ function isBefore(sequence: number, other: number): boolean {
   return distance > 0 && distance < SEQUENCES / 2
 }
 
-function isSame(bytes: Buffer, batch: RecordBatch): boolean {
-  if (producerIdAt(bytes, 0) !== batch.producerId) return false
-  const { producerEpoch, baseSequence, payload } = new RecordBatch(bytes)
+function isSame(stored: RecordBatch, batch: RecordBatch): boolean {
+  if (stored.producerId !== batch.producerId) return false
+  const { producerEpoch, baseSequence, payload } = stored
   const isAtSequence = producerEpoch === batch.producerEpoch && baseSequence === batch.baseSequence
   return isAtSequence && payload.equals(batch.payload)
 }

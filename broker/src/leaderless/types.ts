@@ -57,12 +57,20 @@ export interface LogFetchOptions {
   signal?: AbortSignal
 }
 
-export interface LogFetchResult extends KafkaResult {
-  /** Whole batches with their offsets, in memory that is yours. It is empty after an error. */
-  records: Buffer
+export interface LogFetchResult<Records = Buffer> extends KafkaResult {
+  /** Whole batches with their offsets. There are none after an error. */
+  records: Records
   startOffset: number
   /** Kafka's high watermark, and also its last stable offset. */
   nextOffset: number
+}
+
+/** The result of fetchViews(). */
+export interface FetchedViews {
+  /** The `records` of each are buffers to send one after the other. Do not change them. */
+  results: LogFetchResult<Buffer[]>[]
+  /** Call it when the buffers are sent. The log then uses their memory again. */
+  release(): void
 }
 
 export interface ListOffsetResult extends KafkaResult {

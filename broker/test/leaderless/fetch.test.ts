@@ -4,7 +4,16 @@ import { after, before, test } from 'node:test'
 import type { TopicPartition } from 'waymark'
 import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { CODECS } from '../compressors.ts'
-import { batchOf, fetched, type LogKit, newTopic, openKit, readAll, sized } from './log-kit.ts'
+import {
+  batchOf,
+  fetched,
+  type LogKit,
+  newTopic,
+  openKit,
+  readAll,
+  sized,
+  wordsIn,
+} from './log-kit.ts'
 
 let kit: LogKit
 before(async () => {
@@ -52,6 +61,10 @@ test('offsets and budgets hold to one batch, also in merged extents', async () =
       await fetched(log, [at(one, 8), at(two, 0, -1)], { maxBytes: -1, waitMs: -1 }),
       ['', '0:a 1:b'],
     )
+    assert.deepEqual(await fetched(log, [at(one, 6), at(two, 0)], { maxBytes: 2 * length }), [
+      '6:g 7:h',
+      '0:a 1:b',
+    ])
     await log.maintain([{ topicId: one.topicId }])
   }
 })
@@ -63,6 +76,28 @@ test("a result is the caller's own memory", async () => {
   const [{ records }] = await log.fetch([at(tp, 0)])
   records.fill(0)
   assert.equal(await readAll(log, tp), '0:a')
+})
+
+test('views outlive their eviction until release(), and become copies beyond the limit', async () => {
+  await using log = kit.newLog({ cacheBytesMax: 150_000 })
+  const [tp] = newTopic()
+  const borrow = async (offset: number) => {
+    const { results, release } = await log.fetchViews([at(tp, offset)])
+    return { view: results[0].records[0], release }
+  }
+  const areShared = async (offset: number): Promise<boolean> => {
+    const [one, two] = [await borrow(offset), await borrow(offset)]
+    return one.view.buffer === two.view.buffer
+  }
+  await log.produce(tp, sized('a', 100_000))
+  const [kept, other] = [await borrow(0), await borrow(0)]
+  other.release()
+  other.release()
+  for (const word of 'bcd') await log.produce(tp, sized(word, 100_000))
+  assert.deepEqual(wordsIn(kept.view), ['0:a'])
+  assert.equal(await areShared(3), false)
+  kept.release()
+  assert.equal(await areShared(3), true)
 })
 
 test('a wait ends with an append, with its signal, or with close()', async () => {

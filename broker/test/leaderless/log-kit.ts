@@ -7,6 +7,7 @@ import { Metastore, type MetastoreOptions, type TopicPartition } from 'waymark'
 import { LeaderlessLog, type LeaderlessLogOptions, type ProduceResult } from 'waymark/leaderless'
 import { directoryInMemory } from '../../../test/support/temporary-directory.ts'
 import { TestBucket } from '../../../test/support/test-bucket.ts'
+import { until } from '../../../test/support/until.ts'
 import { decompress } from '../../src/compression/decompress.ts'
 import { nameOfError } from '../../src/protocol/error-names.ts'
 import { batchBytesAt, isIntact, RecordBatch } from '../../src/protocol/record-batch.ts'
@@ -98,14 +99,34 @@ export async function fetched(
   )
 }
 
-/** The words of a log from its start. */
+/** The words of a log from its start. Like a client, it waits for a shard's election. */
 export async function readAll(log: LeaderlessLog, topicPartition: TopicPartition): Promise<string> {
   const words: string[] = []
-  for (let { offset } = await log.listOffset(topicPartition, -2); ; ) {
-    const [{ errorCode, errorMessage, records }] = await log.fetch([{ topicPartition, offset }])
+  let { offset } = await log.listOffset(topicPartition, -2)
+  await until('the log is read', async () => {
+    const [{ errorCode, errorMessage, records, nextOffset }] = await log.fetch([
+      { topicPartition, offset },
+    ])
+    if (nameOfError(errorCode) === 'NOT_LEADER_OR_FOLLOWER') return false
     assert.equal(errorCode, 0, errorMessage)
-    if (records.length === 0) return words.join(' ')
     words.push(...wordsIn(records))
-    offset = Number.parseInt(words[words.length - 1], 10) + 1
-  }
+    if (records.length > 0) offset = Number.parseInt(words[words.length - 1], 10) + 1
+    return offset === nextOffset
+  })
+  return words.join(' ')
+}
+
+/** Sends a batch until it is stored. @returns its base offset */
+export async function delivered(
+  log: LeaderlessLog,
+  tp: TopicPartition,
+  batch: Buffer,
+): Promise<number> {
+  let outcome: number | string = ''
+  await until('the batch is stored', async () => {
+    outcome = await outcomeOf(log.produce(tp, batch))
+    assert.match(String(outcome), /^\d|NOT_ENOUGH_REPLICAS|REQUEST_TIMED_OUT|KAFKA_STORAGE_ERROR/)
+    return typeof outcome === 'number'
+  })
+  return Number(outcome)
 }

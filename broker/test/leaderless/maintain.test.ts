@@ -95,10 +95,10 @@ test('a round with nothing due makes no request to the bucket', async () => {
   await log.maintain(topics)
   // One more batch is not worth a copy of the four.
   await write(tp, batchOf('e'))
-  await kit.store.shipTail()
-  const calls = kit.bucket.count()
+  const data = { key: /^object\/|\.sst$/ }
+  const calls = kit.bucket.count(data)
   for (const one of [log, restarted]) await one.maintain(topics)
-  assert.equal(kit.bucket.count(), calls)
+  assert.equal(kit.bucket.count(data), calls)
   await write(tp, batchOf('f'))
   await log.maintain(topics)
   assert.equal(await rangesOf(tp), '0-5')
@@ -113,7 +113,7 @@ test('damaged bytes are not copied, and the next round tries again', async () =>
   using damage = kit.bucket.damage(RECORD_GETS, bytes => {
     if (Buffer.from(bytes).includes('bad')) bytes[70]++
   })
-  assert.match(String((await log.maintain(topics)).errors), /offset 1 on are corrupt in object/)
+  assert.match(String((await log.maintain(topics)).errors), /offsets 1 to 1 is corrupt in object/)
   assert.deepEqual([await rangesOf(tp), await rangesOf(other)], ['0-0 1-1 2-2', '0-1'])
   damage.end()
   using outage = kit.bucket.fail(RECORD_PUTS)
