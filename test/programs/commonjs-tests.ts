@@ -75,6 +75,7 @@ const LATE_TEST = `
 const TYPED_TEST = `
   import { Metastore, type TopicPartition } from 'waymark'
   import { Broker, type BrokerOptions } from 'waymark/broker'
+  import { LeaderlessLog } from 'waymark/leaderless'
   import { WaymarkLevel } from 'waymark/level'
   import { Broker as ByItsName } from 'waymark-broker'
 
@@ -90,6 +91,8 @@ const TYPED_TEST = `
     expect([Metastore.opens, WaymarkLevel.opens, ByItsName.opens]).not.toContain(wrong)
     // @ts-expect-error a location is a text
     expect(() => new WaymarkLevel(7)).toThrow()
+    // @ts-expect-error a log needs a store
+    expect(() => new LeaderlessLog(7)).toThrow('store must be')
     // @ts-expect-error no such option
     await expect(ByItsName.start({ prot: 1 })).rejects.toThrow()
   }, 60_000)
