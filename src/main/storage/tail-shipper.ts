@@ -280,6 +280,9 @@ export class TailShipper {
         const { first } = readBatchHeader(new ByteReader(found[0], 'entry of rows'))
         if (first !== sequence + 1) {
           if (batches.length > 0) break
+          // A flush may have cut the log while this read waited for its turn.
+          this.#passFlushed()
+          if (this.#sequence > sequence) return await this.#gather(goal)
           throw new Error(`the log goes on at ${first}, and the bucket has all up to ${sequence}`)
         }
         sequence = lastSequenceOf(found[found.length - 1])

@@ -183,15 +183,21 @@ export class TailFixture {
 
   /** A flush of everything: freeze, manifest, pointer, cut. */
   flush(): void {
-    this.append(ENTRY_KIND.freeze, new Uint8Array(8))
-    const lastIndex = this.#entries.length
-    this.append(ENTRY_KIND.manifest, new Uint8Array(8))
-    const lastSequence = this.committed.length
-    this.shard.manifest = { lastSequence, lastIndex }
-    this.shard.progress.index = this.#entries.length
+    this.beginFlush()()
     this.shard.memtables.unflushedSince = undefined
-    this.committer.announced = this.shard.manifest
-    this.#firstIndex = lastIndex + 1
+  }
+
+  /** Freezes. @returns the other steps */
+  beginFlush(): () => void {
+    this.append(ENTRY_KIND.freeze, new Uint8Array(8))
+    const [lastIndex, lastSequence] = [this.#entries.length, this.committed.length]
+    return () => {
+      this.append(ENTRY_KIND.manifest, new Uint8Array(8))
+      this.shard.manifest = { lastSequence, lastIndex }
+      this.shard.progress.index = this.#entries.length
+      this.committer.announced = this.shard.manifest
+      this.#firstIndex = lastIndex + 1
+    }
   }
 
   /** A look, and all the objects that it leads to. @returns their count */

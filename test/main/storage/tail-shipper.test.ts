@@ -14,7 +14,7 @@ import { tailKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { encodeTail } from '../../../src/codec/bucket/tail.ts'
 import { Slots } from '../../../src/main/base/slots.ts'
 import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
-import { clock } from '../../../src/shared/clock.ts'
+import { clock, nextTurn } from '../../../src/shared/clock.ts'
 import { scriptedPlan, seededPlan } from '../../support/faulty-object-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { batchOf, CLUSTER, INTERVAL_MS, SHARD, TailFixture } from './tail-fixture.ts'
@@ -246,6 +246,20 @@ describe('a flush', () => {
     assert.equal(await fixture.interval(shipper), 1)
     assert.deepEqual(await fixture.ranges(), [[6, 7]])
     await fixture.expectWhole(5)
+  })
+
+  test('that cuts the log while the shipper waits to read it is no error', async () => {
+    const fixture = new TailFixture()
+    const logReads = new Slots(1)
+    const shipper = fixture.shipper(logReads)
+    fixture.commit(5)
+    const endFlush = fixture.beginFlush()
+    fixture.commit(3)
+    // Another shard reads the log meanwhile.
+    void logReads.run(() => nextTurn().then(endFlush))
+    assert.equal(await fixture.interval(shipper), 1)
+    assert.deepEqual(await fixture.ranges(), [[6, 8]])
+    assert.equal(shipper.recoveryPointMs, 0)
   })
 
   test('that overtakes while the log is read: what is left follows without a gap', async () => {
