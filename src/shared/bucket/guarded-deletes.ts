@@ -16,6 +16,7 @@
 import { randomUUID } from 'node:crypto'
 import { checkpointFencePrefix, PROBE_PREFIX } from '../../codec/bucket/bucket-layout.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
+import { sleep } from '../clock.ts'
 import { deleteKeys } from './delete-keys.ts'
 import type { CallOptions, DeleteAnswer, ObjectStore } from './object-store.ts'
 import { isRetryable, type RetryOptions, withRetry } from './retry.ts'
@@ -25,6 +26,8 @@ export const WHOLE_CLUSTER = ''
 
 /** A probe that fails only costs a fence, so it does not wait for a whole deadline. */
 const PROBE_ATTEMPTS_MAX = 3
+/** Google and R2 may throttle a key for so long after a write. */
+const THROTTLE_MS = 1000
 const INSUFFICIENT_STORAGE = 507
 
 export interface GuardedDelete {
@@ -59,7 +62,7 @@ export class GuardedDeletes {
    * @throws as withRetry(), at the first object that stays
    */
   async remove({ clusterId, name, objects, mayReturn, unless }: GuardedDelete): Promise<number> {
-    this.#spared ??= this.#probe()
+    this.#spared ??= this.#probe(mayReturn === true)
     const spared = await this.#spared
     const needsFence = spared === 'none' || (mayReturn && spared !== 'all')
     const fence = needsFence ? await this.#putFence(clusterId, name) : undefined
@@ -72,7 +75,7 @@ export class GuardedDeletes {
       }
       return count
     } finally {
-      if (fence !== undefined && sent.inFlight === 0) await this.#tidy(fence)
+      if (fence !== undefined && sent.inFlight === 0) await this.#tidy([fence])
     }
   }
 
@@ -120,49 +123,62 @@ export class GuardedDeletes {
     }
   }
 
-  /** @throws if the bucket deletes nothing: scratch objects would pile up in it */
-  async #probe(): Promise<Spared> {
-    const key = `${PROBE_PREFIX}${randomUUID()}-delete`
-    await this.#retry(call => this.#bucket.delete([key], call))
+  /**
+   * @param mayReturn false: the result is 'other bytes' at best, and no key is put twice
+   * @throws if the bucket deletes nothing: scratch objects would pile up in it
+   */
+  async #probe(mayReturn: boolean): Promise<Spared> {
+    const [unused, ...keys] = [0, 1, 2].map(() => `${PROBE_PREFIX}${randomUUID()}-delete`)
+    await this.#retry(call => this.#bucket.delete([unused], call))
     if (this.#bucket.deleteIfMatch === undefined) return 'none'
     try {
-      return await this.#tryLateDelete(key)
+      return await this.#tryDeletes(keys, mayReturn)
     } catch {
       return 'none'
     } finally {
-      await this.#tidy(key)
+      await this.#tidy(keys)
     }
   }
 
-  /** Deletes a scratch object, puts it again, and repeats the delete. */
-  async #tryLateDelete(key: string): Promise<Spared> {
+  /** Sends deletes with the version of one scratch object to it, and to another one. */
+  async #tryDeletes([key, otherKey]: readonly string[], mayReturn: boolean): Promise<Spared> {
     const bucket = this.#bucket
-    const step = <T>(send: (call: CallOptions) => Promise<T> | undefined): Promise<T | undefined> =>
-      withRetry({ ...this.#options, attemptsMax: PROBE_ATTEMPTS_MAX }, async signal =>
-        send({ signal }),
-      )
-    const versionNow = async (): Promise<string | undefined> =>
-      (await step(call => bucket.head(key, call)))?.version
-    const put = async (sizeBytes: number, ifMatch?: string): Promise<string | undefined> => {
-      const condition = ifMatch === undefined ? { ifNoneMatch: true } : { ifMatch }
+    const versionOf = async (key: string): Promise<string | undefined> =>
+      (await this.#probeStep(call => bucket.head(key, call)))?.version
+    const put = async (key: string, sizeBytes: number): Promise<string | undefined> => {
       const body = new Uint8Array(sizeBytes)
-      const answer = await step(call => bucket.put(key, body, { ...condition, ...call }))
-      return answer === 'created' ? await versionNow() : undefined
+      await this.#probeStep(call => bucket.put(key, body, { ifNoneMatch: true, ...call }))
+      return await versionOf(key)
     }
-    const first = await put(1)
-    if (first === undefined) return 'none'
-    await step(call => bucket.deleteIfMatch?.(key, first, call))
-    const again = await put(1)
-    const last = again === first ? await put(2, first) : again
-    if (last === undefined) return 'none'
-    await step(call => bucket.deleteIfMatch?.(key, first, call))
-    if ((await versionNow()) !== last) return 'none'
-    return again === first ? 'other bytes' : 'all'
+    const [version, other] = [await put(key, 1), await put(otherKey, 2)]
+    if (version === undefined || other === undefined) return 'none'
+    const survives = async (key: string): Promise<boolean> => {
+      await this.#probeStep(async call => await bucket.deleteIfMatch?.(key, version, call))
+      return (await versionOf(key)) !== undefined
+    }
+    if (!(await survives(otherKey))) return 'none'
+    if (await survives(key)) return 'none'
+    // Only the same key shows whether the same bytes get the same version again.
+    const again = mayReturn ? await put(key, 1) : undefined
+    return again === undefined || again === version ? 'other bytes' : 'all'
+  }
+
+  /** The last attempt comes when a throttled key is free again. */
+  async #probeStep<T>(send: (call: CallOptions) => Promise<T>): Promise<T> {
+    const attempt = (attemptsMax: number): Promise<T> =>
+      withRetry({ ...this.#options, attemptsMax, isRetryable: mayPass }, signal => send({ signal }))
+    try {
+      return await attempt(PROBE_ATTEMPTS_MAX - 1)
+    } catch (error) {
+      if (!mayPass(error)) throw error
+      await sleep(THROTTLE_MS, this.#options)
+      return await attempt(1)
+    }
   }
 
   /** Garbage collection deletes a scratch object that stays. */
-  async #tidy(key: string): Promise<void> {
-    await deleteKeys(this.#bucket, [key], this.#options)
+  async #tidy(keys: readonly string[]): Promise<void> {
+    await deleteKeys(this.#bucket, keys, this.#options)
   }
 
   #retry<T>(attempt: (call: Required<CallOptions>) => Promise<T>): Promise<T> {

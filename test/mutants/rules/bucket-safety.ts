@@ -67,7 +67,7 @@ export const BUCKET_SAFETY_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a condition that the bucket ignores is not relied on',
     file: GUARDED,
-    find: "if ((await versionNow()) !== last) return 'none'",
+    find: "if (!(await survives(otherKey))) return 'none'",
     replacement: '',
     test: [DELETES, 'ignores the condition'],
   },
