@@ -25,6 +25,7 @@ interface PassTimes {
   readonly now: number
   readonly brokerTime: number
   readonly isHurried: boolean
+  readonly isEarly?: boolean
 }
 
 export class Pass implements PassTimes {
@@ -34,6 +35,8 @@ export class Pass implements PassTimes {
   readonly brokerTime: number
   /** A test has moved the broker's time, and waits for this pass. */
   readonly isHurried: boolean
+  /** The broker has just started, and its clients have had no time to return. */
+  readonly isEarly: boolean
   /** Aborts when the broker closes. */
   readonly signal: AbortSignal
   readonly jobBytesMax: number
@@ -60,6 +63,7 @@ export class Pass implements PassTimes {
     this.now = times.now
     this.brokerTime = times.brokerTime
     this.isHurried = times.isHurried
+    this.isEarly = times.isEarly ?? false
     this.#isUnpaced = times.isHurried && broker.store.bucketKind === 'memory'
     this.lanes = new Lanes(this.#isUnpaced)
     this.jobBytesMax = jobs.jobBytesMax

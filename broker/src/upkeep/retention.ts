@@ -44,7 +44,7 @@ export class Retention implements Rule {
     const { store, topics, logs, nodeId } = this.#broker
     await pass.refresh()
     if (topics.controller === nodeId) await pass.attempt(() => topics.removeDeleted())
-    const isProducersTurn = pass.isHurried || this.#takesProducersTurn(pass.now)
+    const isProducersTurn = pass.isHurried || (!pass.isEarly && this.#takesProducersTurn(pass.now))
     const silentSince = pass.brokerTime - producerExpiryMs(this.#broker, pass.brokerTime)
     const endedSince = Math.min(silentSince, pass.brokerTime - TRANSACTIONS_KEPT_MS)
     const isGone = (producer: Producer): boolean => {
