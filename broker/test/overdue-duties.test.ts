@@ -57,7 +57,8 @@ for (const isRestored of [false, true]) {
       options.metastore = { ...options.metastore, dataDir: `${options.metastore.dataDir}-restored` }
       await (await Metastore.restore({ ...options.metastore, from: { clusterId } })).close()
       await (await stage.start(options)).close()
-      aheadMs += DAY_MS
+      // The restore has fenced the transactional id, which counts as a use.
+      aheadMs += 8 * DAY_MS
       afterMinute = []
     }
     const gather = t.mock.method(Gather.prototype, 'run')

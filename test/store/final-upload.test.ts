@@ -9,8 +9,12 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { WaymarkLevel } from '../../src/level.ts'
+import { IoPool } from '../../src/main/threads/io-pool.ts'
+import { IoThreads } from '../../src/main/threads/io-threads.ts'
+import { clock, type Timer } from '../../src/shared/clock.ts'
+import { REAL_CLOCK } from '../support/mock-clock.ts'
 import { until } from '../support/until.ts'
-import { keysOf, MINUTE_MS, PATIENT, put, ShortRuns } from './short-runs.ts'
+import { keysOf, MINUTE_MS, PATIENT, put, ShortRuns, TP } from './short-runs.ts'
 
 const TAILS = { key: /\/tail\// }
 const TAIL_PUTS = { method: 'put', ...TAILS } as const
@@ -78,6 +82,60 @@ test('close() resolves when the bucket hangs or fails, and tells what is missing
   const [{ cause, ...missing }] = second.closeReport?.unshipped ?? []
   assert.deepEqual([missing, typeof cause], [unshipped[0], 'string'])
   assert.equal(runs.warnings.at(-1)?.text, WARNING)
+})
+
+test('all waits of close() for a bucket that hangs end at one deadline', async t => {
+  const runs = await ShortRuns.of(t)
+  const store = await runs.open({ uploadOnCloseMs: 5000, repeatSlowRequests: false })
+  const objectId = await store.objectBuilder().objectFor(TP)
+  const held = runs.bucket.hold()
+  const transfer = assert.rejects(store.objects.put(objectId, Buffer.alloc(1)))
+  await held.reached()
+  const looks = (): number => runs.bucket.count({ key: `cluster/${store.clusterId}/cluster.json` })
+  const before = looks()
+  // Each turn of the event loop is 10 ms, until close() gives the bucket up.
+  const timers = new Map<Timer, { dueAt: number; run(): void }>()
+  const begunAt = clock.monotonicMs()
+  let now = begunAt
+  t.mock.method(clock, 'monotonicMs', () => now)
+  t.mock.method(clock, 'setTimeout', (run: () => void, ms: number) => {
+    const timer: Timer = { unref: () => timer }
+    timers.set(timer, { dueAt: now + ms, run })
+    return timer
+  })
+  t.mock.method(clock, 'clear', (timer: Timer) => timers.delete(timer) || REAL_CLOCK.clear(timer))
+  const givesUp = t.mock.method(IoPool.prototype, 'close')
+  const closing = store.close()
+  while (givesUp.mock.callCount() === 0 && now < begunAt + MINUTE_MS) {
+    now += 10
+    for (const [timer, { dueAt, run }] of timers) if (dueAt <= now && timers.delete(timer)) run()
+    await new Promise(setImmediate)
+  }
+  t.mock.restoreAll()
+  for (const { dueAt, run } of timers.values()) if (dueAt <= now + 10) run()
+  await Promise.all([closing, transfer])
+  assert.equal(Math.round((now - begunAt) / 1000), 5)
+  assert.ok(looks() > before, 'it has still checked for a retirement')
+  assert.equal(store.closeReport?.unshipped.length, 1)
+})
+
+test('close() checks its own uploadOnCloseMs, which replaces that of open()', async t => {
+  const runs = await ShortRuns.of(t)
+  const store = await runs.open({ uploadOnCloseMs: 0 })
+  const invalid = { code: 'INVALID_REQUEST', message: /uploadOnCloseMs/ }
+  await assert.rejects(store.close({ uploadOnCloseMs: -1 }), invalid)
+  await put(store, 'a')
+  await store.close({ uploadOnCloseMs: PATIENT.uploadOnCloseMs })
+  assert.deepEqual(store.closeReport, { unshipped: [] })
+})
+
+test('a short run on a bucket of the main thread starts no I/O thread', async t => {
+  const onThread = t.mock.method(IoThreads.prototype, 'run')
+  const runs = await ShortRuns.of(t)
+  const store = await runs.open()
+  await put(store, 'a')
+  await store.close()
+  assert.deepEqual([runs.bucket.count(TAIL_PUTS), onThread.mock.callCount()], [1, 0])
 })
 
 test('an abrupt end cuts short a close() that waits for the bucket', async t => {

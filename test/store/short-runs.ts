@@ -75,3 +75,19 @@ export async function keysOf(store: Metastore): Promise<string[]> {
   for await (const { key } of store.records('k').scan(TP)) keys.push(Buffer.from(key).toString())
   return keys
 }
+
+/** Leaves an object that is garbage. */
+export async function appendAndDelete(
+  store: Metastore,
+  topicPartition: TopicPartition = TP,
+): Promise<void> {
+  const objectId = await store.objectBuilder().objectFor(topicPartition)
+  await store.objects.put(objectId, Buffer.alloc(16))
+  const range = { baseOffset: 0, lastOffset: 0, maxTimestamp: 1, position: 0, sizeBytes: 16 }
+  const extents = [{ topicPartition, ...range }]
+  await store.addObjects({
+    objects: [{ objectId, footerPosition: 16, sizeBytes: 16, extents }],
+    terms: [{ topicPartition, terms: [{ term: 1, startOffset: 0 }] }],
+  })
+  await store.setStartOffset(topicPartition, 1)
+}

@@ -47,6 +47,8 @@ export class Tenure {
   endedAt: number | undefined
   readonly #led: LedShard
   #sequenceAtEnd: number | undefined
+  /** The newest run of sequences that only garbage collection has written. */
+  readonly #collected = { after: 0, last: 0 }
   #isHandingOver = false
   readonly #onChange: (tenure: Tenure) => void
 
@@ -69,6 +71,19 @@ export class Tenure {
   /** The newest sequence that has taken effect here before the tenure's end. */
   get committedSequence(): number {
     return this.#sequenceAtEnd ?? this.#led.visibleSequence
+  }
+
+  /** As `committedSequence`, without the writes of garbage collection at its end. */
+  get callersSequence(): number {
+    const { after, last } = this.#collected
+    const committed = this.committedSequence
+    return committed <= last ? Math.min(committed, after) : committed
+  }
+
+  /** The write at `sequence` is one of garbage collection. */
+  noteCollectorWrite(): void {
+    if (this.#collected.last !== this.sequence - 1) this.#collected.after = this.sequence - 1
+    this.#collected.last = this.sequence
   }
 
   /** Whether new work may begin: not after the end, and not while the shard is handed over. */

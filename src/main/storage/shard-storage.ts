@@ -12,10 +12,11 @@ import type { Tenure } from '../shard/tenure.ts'
 import type { Announced } from './checkpoints.ts'
 import { Compactor } from './compactor.ts'
 import { Flusher } from './flusher.ts'
-import { GarbageCollector } from './garbage-collector.ts'
+import { GarbageCollector, type ShardGarbage } from './garbage-collector.ts'
 import type { IdRange } from './id-ranges.ts'
 import { ManifestCommitter, type NextNames } from './manifest-committer.ts'
 import { ObjectWatch } from './object-watch.ts'
+import type { CollectBucket } from './shared-rounds.ts'
 import type { StorageContext } from './storage-context.ts'
 import { TailShipper } from './tail-shipper.ts'
 
@@ -52,6 +53,7 @@ export class ShardStorage {
   #partlyUsed: { readonly watch: ObjectWatch; since: number | undefined } | undefined
   readonly #partlyUsedTurns = new Slots(1)
   #hasHadGarbageTurn = false
+  #isGarbageOverdue = false
 
   /** @param names see ManifestCommitter */
   constructor(
@@ -113,7 +115,8 @@ export class ShardStorage {
         work.push(flusher.flush().then(() => compactor.catchUp()))
       } else flusher.lastFlushAt = unflushedSince
     }
-    if (isGarbageOverdue && this.collector.isDue) work.push(this.#collecting.next())
+    this.#isGarbageOverdue = isGarbageOverdue && this.collector.isDue
+    if (this.#isGarbageOverdue) work.push(this.#collecting.next())
     // The loops log their failures, and retry.
     this.overdueWork = Promise.allSettled(work)
   }
@@ -235,9 +238,15 @@ export class ShardStorage {
   async #collectGarbage(): Promise<boolean> {
     await this.collector.look()
     if (!this.collector.isDue) return false
-    const round = await this.#context.slots.collections.run(() =>
-      this.collector.collect(false, !this.#hasHadGarbageTurn),
-    )
+    const { sharedRounds, slots } = this.#context
+    const isOverdue = this.#isGarbageOverdue
+    this.#isGarbageOverdue = false
+    const collect = (shared?: CollectBucket): Promise<ShardGarbage> =>
+      this.collector.collect(false, !this.#hasHadGarbageTurn, shared)
+    // Periodic rounds are spread over the interval instead, so that they delay no call.
+    const round = await (isOverdue
+      ? sharedRounds.run(collect)
+      : slots.collections.run(() => collect()))
     return !round.isDone
   }
 }

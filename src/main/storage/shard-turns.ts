@@ -41,6 +41,16 @@ export function togetherWhileLight(
 }
 
 /**
+ * The order of a start's overdue work. A run may end before all shards have had their turn, so
+ * each run begins with another one.
+ * @param run a number that grows from run to run
+ */
+export function rotated<T>(shards: readonly T[], run: number): T[] {
+  const first = Math.floor(((run * GOLDEN_RATIO) % 1) * shards.length)
+  return [...shards.slice(first), ...shards.slice(0, first)]
+}
+
+/**
  * @param intervalMs null: there are no turns
  * @returns the running loops, which the caller closes
  */

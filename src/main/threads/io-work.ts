@@ -16,6 +16,7 @@ const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
   openTable: 'read',
   compactTables: 'upkeep',
   collectGarbage: 'upkeep',
+  collectShards: 'upkeep',
   collectRetired: 'upkeep',
   list: 'upkeep',
   deleteObjects: 'upkeep',

@@ -50,7 +50,7 @@ export async function readWithin(
 
 /** null when it is not there. @throws CORRUPTION naming the key */
 export async function readObject<T>(
-  bucket: BucketReader,
+  bucket: Pick<BucketReader, 'read'>,
   kind: ObjectKind<T>,
   key: string,
 ): Promise<T | null> {

@@ -258,7 +258,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'nothing is collected while the committed manifest is missing',
-    file: 'src/workers/io/garbage/collect-garbage.ts',
+    file: 'src/workers/io/garbage/read-round.ts',
     find: '  expectCommitted(listing, collection)',
     replacement: '',
     test: ['test/workers/io/garbage/collect-tables.test.ts', 'the committed manifest is missing'],

@@ -102,7 +102,7 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a tail object is put only while the one before it is there',
-    file: 'src/workers/io/put-tail.ts',
+    file: 'src/shared/bucket/put-tail.ts',
     find: 'if (previous !== null) {',
     replacement: 'if (false) {',
     test: ['test/main/storage/tail-shipper.test.ts', 'leaves no gap where an object went'],

@@ -4,12 +4,14 @@ import type { Mutant } from '../mutant.ts'
 const ALONE = 'test/store/final-upload.test.ts'
 const CLUSTER = 'test/store/cluster/final-upload.test.ts'
 const DUTIES = 'test/store/overdue-duties.test.ts'
+const HOURLY = 'test/store/hourly-runs.test.ts'
+const TABLES = 'test/workers/io/garbage/collect-tables.test.ts'
 
 export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a closing node ships its tails',
     file: 'src/main/node/engine.ts',
-    find: 'await finalUpload.run(this.dataFormat.firstLook, leave)',
+    find: 'finalUpload.run(uploadMs, this.dataFormat.firstLook, leave)',
     replacement: 'finalUpload.stop()',
     test: [ALONE, 'close() ships all acknowledged writes'],
   },
@@ -50,9 +52,9 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'the delay of garbage counts from the move of an inherited pointer',
-    file: 'src/main/storage/garbage-collector.ts',
-    find: 'announcedAt: pointer.modifiedAt',
-    replacement: 'announcedAt: manifest.createdAt',
+    file: 'src/workers/io/garbage/read-round.ts',
+    find: 'Math.min(collection.announcedAt, pointer.modifiedAt)',
+    replacement: '0',
     test: [DUTIES, 'the delay counts from the move of the pointer'],
   },
   {
@@ -61,5 +63,34 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
     find: 'isAtStart && found.relatives.length > 0',
     replacement: 'false',
     test: [DUTIES, 'unless a restored cluster may still adopt them'],
+  },
+  {
+    rule: 'a shared listing does not outlast its step',
+    file: 'src/workers/io/garbage/read-round.ts',
+    find: 'folders.view()',
+    replacement: '(folders.kept ??= folders.view())',
+    test: [TABLES, 'lists the leases after the manifests'],
+  },
+  {
+    rule: 'a shared listing counts only if it is complete',
+    file: 'src/workers/io/garbage/shard-folders.ts',
+    find: 'next === null ? objects : undefined',
+    replacement: 'objects',
+    test: [TABLES, 'does not take a part of the bucket'],
+  },
+  {
+    rule: 'each run begins its shared rounds with another shard',
+    file: 'src/main/storage/storage.ts',
+    find: 'led.at(0)?.committer.tenure.term ?? 0',
+    replacement: '0',
+    test: [HOURLY, 'every shard gets its turn'],
+  },
+  {
+    rule: "the collector's rows hide no write of a caller from closeReport",
+    file: 'src/main/shard/tenure.ts',
+    find: 'committed <= last ?',
+    replacement: 'last > 0 ?',
+    test: [HOURLY, 'when a caller writes after'],
+    isNameComputed: true,
   },
 ]

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { MetastoreOptions } from '../../../src/index.ts'
+import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { until } from '../../support/until.ts'
 import { keysOf, MINUTE_MS, PATIENT, put, ShortRuns } from '../short-runs.ts'
 import { bytes, leadBy, leadersOf, PLACES, settledLeadersOf, Writers } from './calls.ts'
@@ -15,7 +16,7 @@ import { TestCluster } from './test-cluster.ts'
 
 const NODES = [1, 2, 3]
 const TAIL_PUTS = { method: 'put', key: /\/tail\// } as const
-const ROUNDS = { method: 'list', key: /\/table\/$/ } as const
+const ROUNDS = { method: 'list', key: /\/checkpoint\/$/ } as const
 
 async function start(
   t: TestContext,
@@ -106,10 +107,14 @@ test('a rolling restart collects only if that is overdue, and a failover never',
   await cluster.close(1)
   await cluster.node(2).shipTail()
   assert.equal(runs.bucket.count(ROUNDS), 0)
+  const run = t.mock.method(IoPool.prototype, 'run')
   await settledLeadersOf(await cluster.open(1))
   await until('it has collected', () => runs.bucket.count(ROUNDS) > 0)
   // At most once for each shard, even if a busy machine has moved further shards to the node.
-  const listed = runs.bucket.keysOf(ROUNDS)
+  const listed = run.mock.calls.flatMap(({ arguments: [task] }) =>
+    task.type === 'collectShards' ? task.shards.map(({ shard }) => shard) : [],
+  )
+  assert.notEqual(listed.length, 0)
   assert.equal(new Set(listed).size, listed.length)
   assert.equal(runs.bucket.count({ method: 'put', key: /\.sst$/ }), 0)
 })

@@ -11,9 +11,9 @@ import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { ROW_TYPE } from '../../../src/codec/keys.ts'
 import { joinBatch, RowBatchBuilder, RowBatchReader } from '../../../src/codec/row-batch.ts'
 import { OmittedRows, packRanges } from '../../../src/shared/bucket/omitted-rows.ts'
+import { putTail } from '../../../src/shared/bucket/put-tail.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { packBatches } from '../../../src/shared/threads/packed-batches.ts'
-import { putTail } from '../../../src/workers/io/put-tail.ts'
 
 type Row = readonly [key: number, isDelete: boolean]
 
@@ -57,7 +57,11 @@ test('an attempt accepts the object of an earlier one that has left out other pu
   const attempt = (keys: number[], omitted?: Uint8Array) => {
     const rows = keys.map((key): Row => [key, false])
     const batches = packBatches([batchOf([rows])])
-    return putTail(bucket, { ...settings, compression: 'none', batches, omitted }, 10_000)
+    return putTail(
+      bucket,
+      { ...settings, compression: 'none', batches, omitted },
+      { deadlineMs: 10_000 },
+    )
   }
   await attempt([1, 2], rangesOf([[1, 2]]))
   await attempt([1, 2], rangesOf([[2, 3]]))

@@ -10,10 +10,12 @@ import fc from 'fast-check'
 import {
   clusterKey,
   committedKey,
+  leaseKey,
   manifestKey,
   tableKey,
 } from '../../../../src/codec/bucket/bucket-layout.ts'
 import { encodeCluster } from '../../../../src/codec/bucket/cluster-file.ts'
+import { encodeLease } from '../../../../src/codec/bucket/lease-file.ts'
 import {
   encodeManifest,
   type ManifestName,
@@ -26,8 +28,12 @@ import type {
 } from '../../../../src/shared/bucket/garbage-tasks.ts'
 import type { ObjectStore } from '../../../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../../../src/shared/bucket/stores/memory-object-store.ts'
-import { collectGarbage } from '../../../../src/workers/io/garbage/collect-garbage.ts'
+import {
+  collectGarbage,
+  collectShards,
+} from '../../../../src/workers/io/garbage/collect-garbage.ts'
 import { FaultyObjectStore, seededPlan } from '../../../support/faulty-object-store.ts'
+import { TestBucket } from '../../../support/test-bucket.ts'
 
 const CLUSTER = '99999999-0000-4000-8000-000000000000'
 const OTHER_CLUSTER = '99999999-0000-4000-8000-000000000001'
@@ -107,7 +113,11 @@ class Bucket {
     rest: Partial<GarbageCollection> = {},
     store: ObjectStore = this.store,
   ): Promise<CollectedGarbage> {
-    const collection: GarbageCollection = {
+    return collectGarbage(store, this.collection(committed, rest), DEADLINE_MS)
+  }
+
+  collection(committed: ManifestName | null, rest: Partial<GarbageCollection>): GarbageCollection {
+    return {
       clusterId: CLUSTER,
       shard: SHARD,
       committed,
@@ -121,7 +131,6 @@ class Bucket {
       isFirst: true,
       ...rest,
     }
-    return collectGarbage(store, collection, DEADLINE_MS)
   }
 
   /** Collects. @returns the keys that have gone */
@@ -486,5 +495,97 @@ describe('histories of a shard', () => {
       ),
       { numRuns: 150 },
     )
+  })
+})
+
+describe('a round that shards share', () => {
+  const SHARDS = [SHARD, SIBLING]
+
+  /** In each shard, table 1 and the first manifest are garbage. */
+  async function withGarbage() {
+    const bucket = await newBucket()
+    const committed: ManifestName[] = []
+    for (const shard of SHARDS) {
+      await bucket.addTables(name(1, 1, shard), name(2, 1, shard))
+      const first = await bucket.addManifest(1, null, [name(1, 1, shard)], shard)
+      committed.push(await bucket.addManifest(2, first, [name(2, 1, shard)], shard))
+    }
+    bucket.now += DELAY_MS
+    const store = new TestBucket(bucket.store)
+    const all = committed.map((one, i) =>
+      bucket.collection(one, { shard: one.shard, isFirst: i === 0 }),
+    )
+    /** @returns how many tables each shard has deleted, or the code of its failure */
+    const collect = async (): Promise<unknown[]> => {
+      const outcomes = await collectShards(store, all, DEADLINE_MS)
+      return SHARDS.map(shard => outcomes[shard]).map(one =>
+        'failure' in one ? one.failure.code : one.tables,
+      )
+    }
+    return { bucket, store, committed, collect }
+  }
+
+  test('lists once in each step, reads nothing twice, and deletes once for each kind', async () => {
+    const { store, collect } = await withGarbage()
+    assert.deepEqual(await collect(), [1, 1])
+    const counts = (['list', 'get', 'delete'] as const).map(method => store.count({ method }))
+    assert.deepEqual(counts, [6, 5, 2])
+  })
+
+  test('lists the leases after the manifests', async () => {
+    const { bucket, store, collect } = await withGarbage()
+    const lease = { clusterId: CLUSTER, shard: SIBLING, readerId: DESCENDANT, manifest: null }
+    const bytes = encodeLease({ ...lease, expiresAt: bucket.now })
+    store.intercept({ method: 'get', key: `shard/${SIBLING}/manifest/` }, () =>
+      bucket.store.put(leaseKey(SIBLING, DESCENDANT), bytes),
+    )
+    assert.deepEqual(await collect(), [1, 0])
+  })
+
+  test('lists the manifests after the tables', async () => {
+    const { bucket, store, committed, collect } = await withGarbage()
+    store.intercept({ method: 'list', after: true, times: 1 }, () =>
+      bucket.addManifest(3, committed[0], [name(1)], SHARD, 2),
+    )
+    assert.deepEqual(await collect(), [0, 1])
+  })
+
+  test("keeps a table that a sibling's late manifest names", async () => {
+    const { bucket, store, committed, collect } = await withGarbage()
+    store.intercept({ method: 'list', key: 'cluster/' }, () =>
+      bucket.addManifest(3, committed[1], [name(1)], SIBLING),
+    )
+    assert.deepEqual(await collect(), [0, 1])
+  })
+
+  test('does not take a part of the bucket for all of it', async () => {
+    const { bucket, store, collect } = await withGarbage()
+    await bucket.addTables(...Array.from({ length: 1000 }, (_, i) => name(500 + i)))
+    assert.deepEqual(await collect(), [1, 1])
+    assert.equal(store.count({ method: 'list', key: /^shard\/$/ }), 1)
+  })
+
+  test('goes on without a shard that is damaged', async () => {
+    const { bucket, collect } = await withGarbage()
+    await bucket.store.put(leaseKey(SHARD, DESCENDANT), Uint8Array.of(1))
+    assert.deepEqual(await collect(), ['CORRUPTION', 1])
+  })
+
+  test('counts an object that stays against its own shard', async () => {
+    const { store, collect } = await withGarbage()
+    store.fail({ method: 'delete', key: tableKey(name(1)) })
+    assert.deepEqual(await collect(), [0, 1])
+  })
+
+  test('aborts the old uploads of its own shards only', async () => {
+    const { store, collect } = await withGarbage()
+    const aborted: string[] = []
+    const abortUploads: ObjectStore['abortUploads'] = async (prefix, { dryRun }) => {
+      if (!dryRun) aborted.push(prefix)
+      return { uploads: 1 }
+    }
+    Object.assign(store, { abortUploads })
+    await collect()
+    assert.deepEqual(aborted.sort(), ['object/', ...SHARDS.map(shard => `shard/${shard}/`)])
   })
 })
