@@ -1,4 +1,5 @@
 # The image for both StatefulSets. Build it in a directory that has the result of `npm pack`.
+# Give `docker run` the flag `--stop-timeout 45`, because a shutdown may need more than 10 s.
 FROM node:22-slim
 # Chooses among several tarballs. The default takes any version, but not that of waymark-broker.
 ARG VERSION=[0-9]*

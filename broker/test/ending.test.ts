@@ -14,6 +14,7 @@ import { fileURLToPath } from 'node:url'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { TestBucket } from '../../test/support/test-bucket.ts'
+import { until } from '../../test/support/until.ts'
 import { Broker } from '../src/node/broker.ts'
 import { NO_UUID } from '../src/protocol/schema.ts'
 import { batchBytes } from './batches.ts'
@@ -181,4 +182,22 @@ test('a bucket that does not answer is given up, and dataDir has everything', TI
   assert.deepEqual(logged, ['the bucket may lack the newest writes: keep dataDir'])
   stuck.end()
   await expectWritten(metastore, written)
+})
+
+test("the last flush and the metastore's upload share one deadline", TIMEOUT, async t => {
+  const bucket = new TestBucket()
+  const metastore = { ...(await newPlace(t)), objectStore: bucket, tailIntervalMs: 3_600_000 }
+  await using broker = await Broker.start({ metastore, closeTimeoutMs: 1000 })
+  await write(broker.address)
+  bucket.hold({ method: 'put', key: /\.sst$/ })
+  const { flush } = Metastore.prototype
+  // The flush ends after the tails have arrived, however busy the machine is.
+  t.mock.method(Metastore.prototype, 'flush', async function (this: Metastore) {
+    await until('the tails are shipped', async () => (await this.status()).recoveryPointMs === 0)
+    await flush.call(this, { timeoutMs: 1100 })
+  })
+  const close = t.mock.method(Metastore.prototype, 'close')
+  await broker.close()
+  assert.deepEqual(close.mock.calls[0].arguments, [{ uploadOnCloseMs: 0 }])
+  assert.deepEqual((close.mock.calls[0].this as Metastore).closeReport, { unshipped: [] })
 })
