@@ -8,7 +8,7 @@ const DEPOSED = 'broker/test/round-trips/deposed-coordinator.test.ts'
 export const BROKER_CONFIRMATION_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a shipment confirms its leader unless it covers only the replica',
-    file: 'src/main/api/metastore.ts',
+    file: 'src/main/api/metastore-calls.ts',
     find: "scope === 'replica'",
     replacement: 'true',
     test: ['test/store/cluster/ship-tail.test.ts', 'confirms neither a shipment'],
