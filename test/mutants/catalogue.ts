@@ -17,6 +17,7 @@ import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { ISOLATION_MUTANTS } from './rules/isolation.ts'
+import { LEADERLESS_MUTANTS } from './rules/leaderless.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
@@ -59,6 +60,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...BULK_ROW_MUTANTS,
   ...CHAINED_FAULT_MUTANTS,
   ...COMMIT_SHORTCUT_MUTANTS,
+  ...LEADERLESS_MUTANTS,
   ...APPEND_MUTANTS,
   ...WAIT_MUTANTS,
 ]

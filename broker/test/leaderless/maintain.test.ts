@@ -113,7 +113,10 @@ test('damaged bytes are not copied, and the next round tries again', async () =>
   using damage = kit.bucket.damage(RECORD_GETS, bytes => {
     if (Buffer.from(bytes).includes('bad')) bytes[70]++
   })
-  assert.match(String((await log.maintain(topics)).errors), /offsets 1 to 1 is corrupt in object/)
+  assert.match(
+    String((await log.maintain(topics)).errors),
+    /offsets 1 to 1 of object.* are corrupt/,
+  )
   assert.deepEqual([await rangesOf(tp), await rangesOf(other)], ['0-0 1-1 2-2', '0-1'])
   damage.end()
   using outage = kit.bucket.fail(RECORD_PUTS)
