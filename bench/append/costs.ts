@@ -34,7 +34,7 @@ const STORES: { producers: number; loads: Load[] }[] = [
     loads: [
       ['a fetch of ten partitions, with up to four extents each', 'fetch', 10_000],
       ['a fetch of 500 partitions, five with news', 'wide', 2000],
-      ['a fetch of a backlog of 12 800 extents', 'backlog', 100],
+      ['a fetch of a backlog of 12 800 extents', 'backlog', 30],
       ['an append without producers', 'append', 20_000],
     ],
   },
