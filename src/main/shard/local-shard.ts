@@ -106,7 +106,7 @@ export class LocalShard implements ShardState, ShardRows {
     this.commit = new Commit(this, options.due)
     this.reads = new ShardReads(this, blocks, options.readsHere, options.counts)
     this.here = this.reads.here
-    this.#rehearsal = new Rehearsal(this, options.logger)
+    this.#rehearsal = new Rehearsal(this, options.tables, options.logger)
   }
 
   /** Before the first write. A read replica's shard has no owner. */

@@ -332,13 +332,16 @@ export class TableStore {
     return bytes
   }
 
+  /** Whether the local cache and the memory for tables have room for all of them. */
+  get allFit(): boolean {
+    return this.#fileBytes <= this.#cacheBytesMax && this.#wantedBytes <= this.#memoryBytesMax
+  }
+
   /** The range to fetch: the missed one, or its group of blocks while all tables fit the caches. */
   #around(table: TableDescription, range: FileRange): FileRange {
     const entry = this.#entries.get(tableKey(table))
     const memory = entry?.handle.memory
-    const allFit =
-      this.#fileBytes <= this.#cacheBytesMax && this.#wantedBytes <= this.#memoryBytesMax
-    if (!allFit || entry === undefined || memory?.isPaged !== false) return range
+    if (!this.allFit || entry === undefined || memory?.isPaged !== false) return range
     entry.fill ??= new CacheFill()
     return entry.fill.around(memory, range) ?? range
   }
