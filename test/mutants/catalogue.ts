@@ -20,6 +20,7 @@ import { ISOLATION_MUTANTS } from './rules/isolation.ts'
 import { LEADERLESS_MUTANTS } from './rules/leaderless.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
+import { PLAN_MUTANTS } from './rules/plans.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
@@ -47,6 +48,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
+  ...PLAN_MUTANTS,
   ...BROKER_CONFIRMATION_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,

@@ -155,3 +155,28 @@ test('a backlog takes two lookups for each pack', t => {
   assert.deepEqual(runRead(tree.view(), 'planFetch', [query]).plans, [log])
   assert.equal(lookups.callCount(), 20)
 })
+
+test('a walk takes from a newer pack only what its lookup has shown', () => {
+  // The older pack has the extents 0 to 19. The newer one reaches past it, to a replaced extent.
+  for (const from of [1, 10]) {
+    const dice = new Dice(1)
+    const tree = new Tree({ version: 7, packRows: { min: 2, max: 20 } })
+    let log = appended(EMPTY_LOG, dice, idsOf(dice, 40))
+    for (const [first, last] of [
+      [0, 39],
+      [from, 20],
+      [20, 20],
+    ]) {
+      const [objectId] = idsOf(dice, 1)
+      const extents = log.extents.map((one, i) =>
+        first <= i && i <= last ? { ...one, objectId } : one,
+      )
+      log = { ...log, extents }
+      tree.write(0, () => log)
+      tree.freeze()
+      tree.flush()
+    }
+    const query = { place: new ExtentsPlace(tpOf(0)), offset: 0, maxBytes: call.maxBytes, call }
+    assert.deepEqual(runRead(tree.view(), 'planFetch', [query]).plans, [log])
+  }
+})

@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { Metastore, MetastoreError, type MetastoreOptions } from '../../../src/index.ts'
 import { Fetch } from '../../../src/main/api/fetch.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { openStore, TP } from '../threads/actor.ts'
 import { append, basesOf, newRequest, partitionOf, requestOf } from './calls.ts'
 
@@ -153,4 +154,25 @@ test('the calling thread remembers the ends that the worker has found', async ()
   await store.planFetch(own.requests.map(request => ({ ...request, offset: 10 })))
   assert.deepEqual(await store.getOffsets(TP), { startOffset: 0, nextOffset: 10 })
   assert.equal(counts.worker - before, 20)
+})
+
+test('pages on the calling thread do not see a commit between them', async t => {
+  await using own = await openLogs(1, 5000, {})
+  const turns = t.mock.method(clock, 'setImmediate', () => {}).mock
+  const fetching = own.store.planFetch(own.requests, WIDE)
+  const held = turns.calls.map(call => call.arguments[0])
+  turns.restore()
+  await own.store.setStartOffset(TP, 5000)
+  for (const turn of held) turn?.()
+  assert.deepEqual(basesOf(await fetching), [upTo(5000)])
+})
+
+test('a cold partition gets its plan, although a long one follows it', async () => {
+  await using own = await openLogs(1, 5000, { blockCacheBytesMax: 0, cacheBytesMax: 0 })
+  const { store } = own
+  await store.flush()
+  const topicPartition = partitionOf(1)
+  await append(store, ...upTo(5000).map(i => ({ topicPartition, position: 20 * i })))
+  const plans = await store.planFetch([...own.requests, { topicPartition, offset: 0 }], WIDE)
+  assert.deepEqual(basesOf(plans), [upTo(5000), upTo(5000)])
 })
