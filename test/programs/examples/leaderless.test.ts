@@ -1,91 +1,134 @@
 /**
- * Goal: the leaderless example serves each acknowledged record once, in valid Kafka batches, and
- * needs only the public API.
- * Method: runs it as it is; then its broker on one node, and checks the served batches with the
- * parser of Waymark's own broker.
+ * Goal: the leaderless example is a Kafka broker that does what its README says, on the public API.
+ * Method: starts its three processes, and uses kafkajs, plain sockets and the README's commands.
  * @slow
  */
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
+import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
-import { checkBatch } from '../../../broker/src/protocol/record-batch.ts'
-import { consume, produce } from '../../../examples/leaderless/broker.ts'
-import { decodeBatches, encodeBatch } from '../../../examples/leaderless/client.ts'
-import { batchesIn } from '../../../examples/leaderless/kafka-batch.ts'
-import { Metastore, MetastoreError } from '../../../src/index.ts'
+import kafkajs from 'kafkajs'
+import { isInstalled } from '../../../broker/test/clients/programs.ts'
+import { skipFor } from '../../../broker/test/peers.ts'
+import { freeBasePort } from '../../support/free-ports.ts'
 import { projectRoot } from '../../support/project-root.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { TestBucket } from '../../support/test-bucket.ts'
+import { until } from '../../support/until.ts'
+import { snippetsOf } from '../docs/snippets.ts'
 
-test('three brokers write one partition, and outlive one', { timeout: 120_000 }, async t => {
+const FOLDER = join(projectRoot, 'examples/leaderless')
+const PROGRAM = join(import.meta.dirname, '../../../examples/leaderless/leaderless.js')
+const HOST = '127.0.0.1'
+const TIMEOUT = { timeout: 300_000 }
+
+async function launch(t: TestContext, port: number) {
   const TMPDIR = await temporaryDirectory()
-  t.after(() => rm(TMPDIR, { recursive: true }))
-  const program = join(import.meta.dirname, '../../../examples/leaderless/leaderless.js')
-  const options = { env: { ...process.env, TMPDIR }, signal: t.signal }
-  const { stdout } = await promisify(execFile)(process.execPath, [program], options)
-  const [, doomed, survivor] = /^broker (\d) has crashed.*\nbroker (\d)/m.exec(stdout) ?? []
-  assert.notEqual(doomed, survivor)
-  assert.deepEqual(stdout.trimEnd().split('\n'), [
-    'broker 1: appended at offset 0',
-    'broker 1: appended at offset 2',
-    'broker 2: appended at offset 3',
-    'broker 3: appended at offset 4',
-    `broker ${doomed} has crashed between a commit and its response`,
-    `broker ${survivor}: duplicate at offset 5`,
-    `broker ${survivor}: appended at offset 6`,
-    'the consumer has read: 0 tea, 1 coffee, 2 milk, 3 juice, 4 water, 5 cocoa, 6 cider',
-  ])
-  assert.deepEqual(readdirSync(TMPDIR), [])
+  const child = spawn(process.execPath, [PROGRAM, `${port}`], { env: { ...process.env, TMPDIR } })
+  const example = { child, output: '', ended: once(child, 'close'), directory: TMPDIR }
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.on('data', chunk => (example.output += chunk))
+  }
+  t.after(async () => {
+    child.kill()
+    await example.ended
+    await rm(TMPDIR, { recursive: true })
+  })
+  return example
+}
+
+async function useKafkajs(t: TestContext, port: number): Promise<void> {
+  const kafka = new kafkajs.Kafka({ brokers: [`${HOST}:${port}`], logLevel: 0 })
+  const topic = 'orders'
+  const send = async (value: string, acks: number): Promise<void> => {
+    const producer = kafka.producer({ idempotent: acks === -1 })
+    t.after(() => producer.disconnect())
+    await producer.connect()
+    const messages = [0, 1, 2].map(partition => ({ partition, value }))
+    await producer.send({ topic, messages, acks, compression: kafkajs.CompressionTypes.GZIP })
+  }
+  const read = async (): Promise<string[]> => {
+    const seen: string[] = []
+    const consumer = kafka.consumer({ groupId: 'billing', maxWaitTimeInMs: 100 })
+    t.after(() => consumer.disconnect())
+    await consumer.subscribe({ topic, fromBeginning: true })
+    await consumer.run({
+      eachMessage: async ({ partition, message: { offset, value } }) =>
+        void seen.push(`${partition}/${offset} ${value}`),
+    })
+    await until(() => seen.length >= 3)
+    await consumer.disconnect()
+    return seen.sort()
+  }
+  await send('tea', -1)
+  assert.deepEqual(await read(), ['0/0 tea', '1/0 tea', '2/0 tea'])
+  await send('milk', 0)
+  assert.deepEqual(await read(), ['0/1 milk', '1/1 milk', '2/1 milk'])
+}
+
+test('one command starts three brokers', TIMEOUT, async t => {
+  const port = await freeBasePort([1, 2, 3, 4, 5])
+  const example = await launch(t, port)
+  await until(() => /broker 3 listens|has ended/.test(example.output))
+  assert.match(example.output, /broker 3 listens/)
+
+  await t.test('a bad request closes its connection, and its cause is printed', async () => {
+    for (const [hex, cause] of [
+      ['7fffffff', 'a request of 2147483647 bytes is too large'],
+      ['00000002 0003', 'a request ends inside a field'],
+      ['0000000a 0003 0063 00000001 ffff', 'version 99 of API 3 is not supported'],
+      ['0000000e 0003 0004 00000001 ffff 7fffffff', 'a request has more than 100000 items'],
+    ]) {
+      const socket = connect(port, HOST)
+      socket.write(hex.replaceAll(' ', ''), 'hex')
+      await once(socket, 'close')
+      await until(cause, () => example.output.includes(`broker 1: ${cause}`))
+    }
+  })
+
+  await t.test('kafkajs writes, reads, and goes on at its offsets', t => useKafkajs(t, port))
+
+  const skip = skipFor(isInstalled(['kcat', '-V']) ? undefined : 'kcat is not installed')
+  await t.test("the README's commands work, also after a broker is killed", { skip }, async () => {
+    const blocks = snippetsOf(readFileSync(join(FOLDER, 'README.md'), 'utf8'))
+      .filter(({ isRun }) => isRun)
+      .map(({ code }) => code.replace(/\b909\d\b/g, shown => `${port + Number(shown) - 9092}`))
+    const print = async (script: string): Promise<string> =>
+      (await promisify(execFile)('sh', ['-ec', script], { signal: t.signal })).stdout
+    assert.equal(blocks.length, 4)
+    assert.equal(await print(blocks[0]), blocks[1])
+    process.kill(Number(/broker 1 .* process (\d+)/.exec(example.output)?.[1]), 'SIGKILL')
+    assert.equal(await print(blocks[2]), blocks[3])
+    const listed = await print(`kcat -b ${HOST}:${port + 1} -L`)
+    assert.match(listed, / 2 brokers:.*"drinks" with 3 partitions.*"orders"/s)
+  })
+
+  example.child.kill('SIGINT')
+  assert.deepEqual(await example.ended, [0, null])
+  assert.deepEqual(readdirSync(example.directory), [])
 })
 
-test('each batch of an extent is served with its offset and a valid CRC', async t => {
-  const dataDir = await temporaryDirectory()
-  await using store = await Metastore.open({ dataDir, objectStore: new TestBucket(), shards: 2 })
-  t.after(() => rm(dataDir, { recursive: true }))
-  const topicId = '11111111-1111-4111-8111-111111111111'
-  const shards = store.shardsOfTopic(topicId, 16)
-  const [first, second] = [0, 1].map(shard => ({ topicId, partition: shards.indexOf(shard) }))
-  const idempotent = encodeBatch(['c', 'd', 'e'], { id: 1, epoch: 0, sequence: 0 })
-  const results = await produce(store, [
-    { topicPartition: first, bytes: encodeBatch(['a', 'b']) },
-    { topicPartition: second, bytes: encodeBatch(['other']) },
-    { topicPartition: first, bytes: idempotent },
-    { topicPartition: first, bytes: idempotent },
-    { topicPartition: first, bytes: encodeBatch(['f']) },
-  ])
-  assert.deepEqual(
-    results.map(({ status, baseOffset }) => `${status} ${baseOffset}`),
-    ['appended 0', 'appended 0', 'appended 2', 'duplicate 2', 'appended 5'],
-  )
-  assert.equal((await store.getSize(first)).extentCount, 2)
-
-  const requests = [
-    { topicPartition: first, offset: 0 },
-    { topicPartition: second, offset: 2 },
-  ]
-  const [fetched, beyond] = await consume(store, requests, {})
-  assert.ok(beyond instanceof MetastoreError && beyond.code === 'OUT_OF_RANGE')
-  assert.ok(!(fetched instanceof MetastoreError))
-  assert.equal(fetched.highWatermark, 6)
-  const checked = [...batchesIn(fetched.records)].map(batch => checkBatch(batch, batch.length))
-  assert.deepEqual(
-    checked.map(({ baseOffset }) => baseOffset),
-    [0, 2, 5],
-  )
-  assert.deepEqual(
-    decodeBatches(fetched.records),
-    [...'abcdef'].map((word, offset) => ({ offset, word })),
-  )
+test('a port that is in use ends all brokers, and leaves no data', TIMEOUT, async t => {
+  const port = await freeBasePort([1, 2, 3, 4, 5])
+  const other = createServer().listen(port + 1, HOST)
+  t.after(() => other.close())
+  const example = await launch(t, port)
+  assert.deepEqual(await example.ended, [1, null])
+  assert.match(example.output, /EADDRINUSE/)
+  assert.deepEqual(readdirSync(example.directory), [])
 })
 
 test('the example imports only the public API', () => {
-  const folder = join(projectRoot, 'examples/leaderless')
-  for (const file of readdirSync(folder)) {
-    const text = readFileSync(join(folder, file), 'utf8')
-    assert.doesNotMatch(text, / from '(?!node:|\.\/|\.\.\/\.\.\/src\/index\.ts')/, file)
+  for (const file of readdirSync(FOLDER)) {
+    const text = readFileSync(join(FOLDER, file), 'utf8')
+    assert.doesNotMatch(
+      text,
+      / from '(?!node:|\.\/|\.\.\/\.\.\/(src\/index|broker\/src\/leaderless)\.ts')/,
+      file,
+    )
   }
 })
