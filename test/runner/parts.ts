@@ -28,6 +28,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
     tests:
       /^broker\/test\/((log|fast|moments|restore|replica|soak|wide|upkeep|compaction)\/|[\w-]*memory)/,
   },
+  leaderless: {
+    subject: 'LeaderlessLog, its example, or the rules of append()',
+    installs: CLIENTS,
+    tests: /^(broker\/test\/leaderless\/|test\/programs\/examples\/leaderless)/,
+  },
   storage: {
     subject: 'tables, recovery, garbage collection or a kind of bucket',
     installs: ['ceph', 'buckets'],

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../../.."
 
 here=broker/test/clients
 programs=broker/test/programs
-java_sources=($here/{java,peers}/*.java broker/test/chaos/*.java)
+java_sources=($here/{java,peers}/*.java broker/test/{chaos,leaderless/clients}/*.java)
 home=$(realpath -m "${WAYMARK_PEERS:-$HOME/.cache/waymark-peers}")
 # Without optimisation, which would take longer than the tests do.
 go_build=(env CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w')
