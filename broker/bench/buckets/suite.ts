@@ -7,21 +7,19 @@
  */
 import { readFileSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { BUILDS_FLAG, type Build, casesOfBuilds } from '../../../bench/harness/build.ts'
 import { amount, list } from '../../../bench/harness/flags.ts'
 import type { Case, Round } from '../../../bench/harness/measure.ts'
 import { defineSuite, type Run } from '../../../bench/harness/suite.ts'
 import { atMost, FIRST_BUILD } from '../../../bench/harness/targets.ts'
-import { MockS3 } from '../../../test/s3/mock-s3.ts'
-import { startServer } from '../../../test/s3/servers.ts'
 import { CODECS, type CodecName, eventBatches } from '../clients/events.ts'
 import { measureGets, SIZES_FLAG } from './gets.ts'
+import { BUCKETS, openPlace, type Place } from './places.ts'
 import { RecordsLoad } from './records-load.ts'
-import { type Bucket, Subject } from './subject.ts'
+import { Subject } from './subject.ts'
 
 const MIB = 1024 * 1024
-const BUCKETS = ['minio', 'seaweedfs', 'ceph', 'directory', 'mock'] as const
 const CODEC_NAMES = Object.keys(CODECS) as CodecName[]
 const BATCHES = 15
 /** By codec: the most time of the main thread for producing, against that of JUDGED_BESIDE. */
@@ -86,25 +84,6 @@ before compression. The details are CPU time by kind of thread, for a MB, a look
     }
   },
 })
-
-/** A kind of bucket, in which each subject gets a place of its own. */
-interface Place extends AsyncDisposable {
-  bucketOf(directory: string): Bucket
-}
-
-async function openPlace(name: (typeof BUCKETS)[number]): Promise<Place> {
-  if (name === 'directory') {
-    const bucketOf = (directory: string) => ({ objectStore: `file:${join(directory, 'bucket')}` })
-    return { bucketOf, async [Symbol.asyncDispose]() {} }
-  }
-  const server = name === 'mock' ? await MockS3.listen() : await startServer(name)
-  const options =
-    server instanceof MockS3 ? { objectStore: 's3://bucket', s3: server.options } : server.options
-  return {
-    bucketOf: folder => ({ ...options, objectStore: `${options.objectStore}/${basename(folder)}` }),
-    [Symbol.asyncDispose]: async () => void (await server.close()),
-  }
-}
 
 /** A subject of each build, on one kind of bucket. */
 class Scene implements AsyncDisposable {
