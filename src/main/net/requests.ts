@@ -7,6 +7,7 @@ import { MetastoreError } from '../../codec/errors.ts'
 import {
   encodeRequest,
   encodeResponse,
+  FIRST_HELD_KIND,
   FIRST_SEPARATE_KIND,
   type RequestFrame,
   type ResponseFrame,
@@ -26,8 +27,10 @@ interface Load {
 class Loads {
   readonly #usual: Load = { count: 0, bytes: 0 }
   readonly #separate: Load = { count: 0, bytes: 0 }
+  readonly #held: Load = { count: 0, bytes: 0 }
 
   of(kind: number): Load {
+    if (kind >= FIRST_HELD_KIND) return this.#held
     return kind < FIRST_SEPARATE_KIND ? this.#usual : this.#separate
   }
 

@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const FED = 'test/main/shard/fed-log-watches.test.ts'
+const SERVED = 'test/main/cluster/served-feeds.test.ts'
 const FETCH = 'test/store/append/plan-fetch.test.ts'
 const PARTIAL = 'test/store/append/partial.test.ts'
 
@@ -47,5 +48,19 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     find: 'undefined) this.#retryLater()',
     replacement: 'undefined) this.#planPoll()',
     test: [FED, 'no change is lost'],
+  },
+  {
+    rule: 'a feed takes no poll behind a gap',
+    file: 'src/main/cluster/served-feeds.ts',
+    find: ' || served.nextSerial++ !== poll.serial',
+    replacement: '',
+    test: [SERVED, 'a feed ends at a gap'],
+  },
+  {
+    rule: "a dead node's feed expires",
+    file: 'src/main/cluster/served-feeds.ts',
+    find: 'setTimer(served, EXPIRY_MS, () => this.forget(peer))',
+    replacement: '',
+    test: [SERVED, 'a feed ends at a gap'],
   },
 ]

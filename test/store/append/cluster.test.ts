@@ -119,39 +119,22 @@ test('a waiting fetch never goes back to an older state than it has read', async
   assert.deepEqual(basesOf(await waiting), [[1]])
 })
 
-test('a node without a replica waits too, with one poll for all its fetches', async t => {
-  const settings = { cluster: { replicationFactor: 1 } }
-  await using cluster = await TestCluster.start(2, { shards: 1 }, settings)
-  const [leader, other] = [cluster.node(1), cluster.node(2)]
-  await append(other, {})
-  assert.equal((await other.status()).shards[0].role, 'none')
-  const fetches = Array.from({ length: 200 }, (_, i) =>
-    other.planFetch([{ topicPartition: partitionOf(1 + (i % 2)), offset: 0 }], LONG),
-  )
-  await until(() => engineOf(other).waits.count === 200)
-  const reads = t.mock.method(engineOf(other).clusterShards[0], 'read').mock
-  const sizes = () => reads.calls.map(({ arguments: [, queries] }) => (queries as unknown[]).length)
-  await until('the polls have gone on', () => sizes().slice(-3).join() === '2,2,2')
-  await append(leader, { topicPartition: partitionOf(1) })
-  const woken = await Promise.all(fetches.filter((_, i) => i % 2 === 0))
-  assert.deepEqual(woken.flatMap(basesOf), new Array(100).fill([0]))
-  assert.equal(engineOf(other).waits.count, 100)
-  await cluster.close(2)
-  await Promise.all(fetches)
-})
-
-test('a fetch goes on waiting when its node loses or gets a replica', async t => {
+test('a fetch goes on waiting when its node loses or gets a replica', async () => {
   await using cluster = await TestCluster.start(4, { shards: 1 })
   await leadBy(cluster.node(1), 1)
   const nodes = [cluster.node(3), cluster.node(4)]
-  const waiting = nodes.map(node => node.planFetch(FROM_START, LONG))
+  const attached = await Promise.all(nodes.map(node => Metastore.attach(node.share())))
+  const waiting = [...nodes, ...attached].map(one =>
+    one.planFetch(FROM_START, { ...LONG, minBytes: 20 }),
+  )
   await until(() => nodes.every(node => engineOf(node).waits.count === 1))
   const [losing, getting] = nodes.map(node => engineOf(node).clusterShards[0])
-  const lost = t.mock.method(losing.local.logWatches, 'onLost').mock
-  await cluster.node(1).changeMembers({ remove: [3] })
-  await until(() => lost.callCount() === 1 && getting.local.logWatches.isActive)
   await append(cluster.node(1), {})
-  assert.deepEqual((await Promise.all(waiting)).map(basesOf), [[[0]], [[0]]])
+  await cluster.node(1).changeMembers({ remove: [3] })
+  await until(() => !losing.local.logWatches.isActive && getting.local.logWatches.isActive)
+  await append(cluster.node(1), {})
+  assert.deepEqual((await Promise.all(waiting)).map(basesOf), new Array(4).fill([[0, 1]]))
+  await Promise.all(attached.map(one => one.close()))
 })
 
 for (const seed of seeds(1)) {
