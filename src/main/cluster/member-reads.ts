@@ -83,7 +83,7 @@ export class MemberReads implements ReadSite {
       members.readsAhead++
       void Promise.allSettled([outcome]).then(() => members.readsAhead--)
     }
-    return true
+    return !members.queuedReads.holdsUp(this.#local.number, write)
   }
 
   /**
@@ -129,13 +129,25 @@ export class MemberReads implements ReadSite {
     }
     // An empty read confirms the leader. Once this node knows that leader's term, it sends no read
     // to a leader of an older term.
-    const empty = encode({ name: 'findByOffsets', args: [], consistency: 'linearizable', limits })
+    const empty: RoutedRead = {
+      name: 'findByOffsets',
+      args: [],
+      consistency: 'linearizable',
+      limits,
+    }
     const confirmAt = async (leader: number, dueMs: number): Promise<boolean> => {
-      await this.#client.read(leader, empty, dueMs, limits).catch(unansweredRead)
+      await this.#send(empty, encode(empty), leader, dueMs)
       return (await members.search.exchange(leader))?.[number].nodeId === leader
     }
     const isKnown = await this.#client.call(isTransient, async () => false, confirmAt, limits)
     return isKnown ? 'leader' : 'linearizable'
+  }
+
+  #send(read: RoutedRead, bytes: Uint8Array, leader: number, dueMs: number): Promise<Uint8Array> {
+    const shard = this.#local.number
+    return this.#members.queuedReads
+      .send({ shard, leader, read, bytes, dueMs })
+      .catch(unansweredRead)
   }
 
   #askLeader(read: RoutedRead, isFirst: boolean): Promise<Uint8Array> {
@@ -154,8 +166,7 @@ export class MemberReads implements ReadSite {
     return client.call(
       isTransient,
       () => behindWrites(this.#members.serve(shard, bytes.subarray(1), consistency, false, limits)),
-      (leader, dueMs) =>
-        behindWrites(client.read(leader, bytes, dueMs, limits).catch(unansweredRead)),
+      (leader, dueMs) => behindWrites(this.#send(read, bytes, leader, dueMs)),
       limits,
       isFirst ? 'first read' : 'read',
     )

@@ -97,6 +97,10 @@ export class Requests {
     })
   }
 
+  hasRoom(kind: number, payloadBytes: number): boolean {
+    return this.#whyFull(this.#sentLoads.of(kind), payloadBytes) === undefined
+  }
+
   /** @throws OVERLOADED if send() would refuse a payload of this length */
   expectRoom(payloadBytes: number, kind = 0): void {
     const why = this.#whyFull(this.#sentLoads.of(kind), payloadBytes)

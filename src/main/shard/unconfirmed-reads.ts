@@ -33,14 +33,12 @@ export class UnconfirmedReads {
     write: Uint8Array,
     countMax: number,
   ): UnconfirmedRead[] | undefined {
-    const changes = changesOf(write, true)
-    const changesAll = changes.some(change => kindOfChange(change) >= CHANGE.removal)
-    const subjects = [CHANGE.everything, ...changes.map(subjectOfChange)]
+    const subjects = subjectsChangedBy(write)
     const lists: UnconfirmedRead[][] = []
     const taken = new Set<UnconfirmedRead>()
     for (const group of groups) {
       const index = group.#index()
-      for (const subject of changesAll ? index.keys() : subjects) {
+      for (const subject of subjects ?? index.keys()) {
         const list = index.get(subject)
         if (list === undefined) continue
         for (const one of list) if (!one.isTaken && taken.add(one).size > countMax) return undefined
@@ -64,6 +62,13 @@ export class UnconfirmedReads {
     }
     return this.#bySubject
   }
+}
+
+/** The results of subjectsOf() whose reads a write could change; undefined: all. */
+export function subjectsChangedBy(write: Uint8Array): number[] | undefined {
+  const changes = changesOf(write, true)
+  const changesAll = changes.some(change => kindOfChange(change) >= CHANGE.removal)
+  return changesAll ? undefined : [CHANGE.everything, ...changes.map(subjectOfChange)]
 }
 
 /** An append stands for every change of a partition's log. */

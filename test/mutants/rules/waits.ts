@@ -1,6 +1,7 @@
 /** The rules of fetches that wait: for appends, for slow shards, and for room on a connection. */
 import type { Mutant } from '../mutant.ts'
 
+const CLUSTER = 'test/store/append/cluster.test.ts'
 const FED = 'test/main/shard/fed-log-watches.test.ts'
 const SERVED = 'test/main/cluster/served-feeds.test.ts'
 const FETCH = 'test/store/append/plan-fetch.test.ts'
@@ -62,5 +63,12 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     find: 'setTimer(served, EXPIRY_MS, () => this.forget(peer))',
     replacement: '',
     test: [SERVED, 'a feed ends at a gap'],
+  },
+  {
+    rule: 'a write waits for the queued reads that it could change',
+    file: 'src/main/cluster/queued-reads.ts',
+    find: 'return reads.holdsUpWrite',
+    replacement: 'return false',
+    test: [CLUSTER, 'more fetches than a connection takes'],
   },
 ]

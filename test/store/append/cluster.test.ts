@@ -8,9 +8,11 @@ import { type TestContext, test } from 'node:test'
 import { Metastore } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { LeaderClient } from '../../../src/main/cluster/leader-client.ts'
+import { QueuedReads } from '../../../src/main/cluster/queued-reads.ts'
 import { OutgoingAnswers } from '../../../src/main/cluster/write-answers.ts'
 import { RaftNode } from '../../../src/main/replication/raft-node.ts'
 import { ReadsHere } from '../../../src/main/shard/reads-here.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { Dice } from '../../support/dice.ts'
 import { seeds } from '../../support/seeds.ts'
 import { until } from '../../support/until.ts'
@@ -117,6 +119,39 @@ test('a waiting fetch never goes back to an older state than it has read', async
   await append(cluster.node(1), {})
   await until(() => older.mock.callCount() === 1)
   assert.deepEqual(basesOf(await waiting), [[1]])
+})
+
+test('more fetches than a connection takes wait for room, in their place among writes', async t => {
+  await using cluster = await steadyCluster(4, false)
+  const [follower, other] = [cluster.node(2), cluster.node(4)]
+  const crowd = (node: Metastore, offset: number) =>
+    Promise.all(
+      Array.from({ length: 1100 }, () => node.planFetch([{ topicPartition: TP, offset }], LONG)),
+    )
+  const woken = crowd(other, 0)
+  await Promise.race([woken, until(() => engineOf(other).waits.count === 1100)])
+  await append(follower, {})
+  assert.deepEqual((await woken).flatMap(basesOf), new Array(1100).fill([0]))
+
+  for (const [i, node] of [follower, other].entries()) {
+    const requests = await Promise.all(
+      [{}, { topicPartition: partitionOf(1) }, {}].map(batch => newRequest(node, batch)),
+    )
+    const asked = t.mock.method(QueuedReads.prototype, 'holdsUp').mock
+    // The time stands still, so that a busy machine does not end the wait of the write.
+    const [{ monotonicMs }, nowMs] = [clock, clock.monotonicMs()]
+    Object.assign(clock, { monotonicMs: () => nowMs })
+    using _ = { [Symbol.dispose]: () => void Object.assign(clock, { monotonicMs }) }
+    const first = node.append(requests[0])
+    const fetches = crowd(node, 1 + 2 * i)
+    await Promise.all([first, fetches, node.append(requests[1]), node.append(requests[2])])
+    assert.deepEqual((await fetches).flatMap(basesOf), new Array(1100).fill([1 + 2 * i]))
+    assert.deepEqual(
+      asked.calls.slice(0, 3).map(({ result }) => result),
+      [false, false, true],
+    )
+    asked.restore()
+  }
 })
 
 test('a fetch goes on waiting when its node loses or gets a replica', async () => {

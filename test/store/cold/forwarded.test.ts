@@ -118,7 +118,8 @@ test('forwarded reads that fill their connection leave room for a write', async 
   using held = bucket.hold(TABLE_ANSWERS)
   const reads = Array.from({ length: 1024 }, () => rows.get(cold, keyOf(9), AT_LEADER))
   await held.reached()
-  await assert.rejects(rows.get(cold, keyOf(9), AT_LEADER), { code: 'OVERLOADED' })
+  // This one waits for room.
+  reads.push(rows.get(cold, keyOf(9), AT_LEADER))
   await rows.put(other, 'note', NOTE)
   held.end()
   await Promise.all(reads)
