@@ -4,8 +4,8 @@
  *
  * Invariants
  *  1. The reads for a member are sent in their order.
- *  2. A write waits for the queued reads that it could change, and for no others. After WRITE_WAIT_MS
- *     those reads fail instead, so reads that hang on the bucket do not stop writes.
+ *  2. A write waits for the queued reads that it could change, and for no others. After
+ *     WRITE_WAIT_MS those fail instead, so reads that hang on the bucket do not stop writes.
  *  3. A read leaves the queue when its time is over, or its shard has another leader.
  */
 import { MetastoreError } from '../../codec/errors.ts'
@@ -179,7 +179,7 @@ export class QueuedReads {
   }
 
   #noRoom({ shard, leader }: LeaderRead): MetastoreError {
-    const reason = `the connection to node ${leader} is full, and ${this.#count} reads wait for room`
+    const reason = `the connection to node ${leader} is full; ${this.#count} reads are queued`
     return overloaded(shard, reason, SWEEP_MS)
   }
 }
