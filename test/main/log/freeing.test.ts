@@ -190,3 +190,21 @@ test('a log that rows have filled to its end frees its disk with little space', 
   log.write()
   await turnsUntil(() => log.pendingBytes === 0 && log.hasRoomForRows(100))
 })
+
+test('a truncation that finds no room at all borrows the spare space, and returns it', async t => {
+  const disk = diskOf(SEGMENT_BYTES)
+  const refill = t.mock.fn(async () => {})
+  const borrow = <T>(work: () => Promise<T>): Promise<T> => {
+    disk.sizeBytes = 2 * SEGMENT_BYTES
+    return work()
+  }
+  await using log = await openLog(disk, { ...RETRYING, spareSpace: { borrow, refill } })
+  log.append(BUSY, 1, 1, ENTRY_KIND.rows, new Uint8Array(SEGMENT_BYTES - log.sizeBytes - 40))
+  await log.drained()
+  await turnsUntil(() => log.isFull)
+  assert.equal(disk.sizeBytes, SEGMENT_BYTES)
+  log.cut(BUSY, 1, 1)
+  log.write()
+  await turnsUntil(() => log.pendingBytes === 0 && !log.isFull)
+  assert.equal(refill.mock.callCount(), 1)
+})

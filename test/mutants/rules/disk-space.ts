@@ -131,6 +131,6 @@ export const DISK_SPACE_MUTANTS: readonly Mutant[] = [
     file: 'src/main/log/segment-pipeline.ts',
     find: 'return spareSpace.borrow(make)',
     replacement: 'return make()',
-    test: ['test/simulation/chains/chains.test.ts', 'borrows the space for its truncations'],
+    test: ['test/main/log/freeing.test.ts', 'borrows the spare space'],
   },
 ]

@@ -39,7 +39,7 @@ async function play(
     ...{ segmentBytes: SEGMENT_BYTES, shards: 1, busyShards: 1, burst: 1 },
     ...{ memtableBytesMax: 1_048_576, cacheBytesMax: 0, ...settings },
   }
-  const site = new Site(dice, all, false)
+  const site = new Site(1, dice, all, false)
   await site.run(async () => {
     await creation(site)
     await site.until(() => (site.members[0].open?.shards[0].isLeading ? undefined : 'no leader'))
