@@ -105,9 +105,14 @@ test('ready() prevents refusals, and backlogs and a round have bounded memory', 
   assert.ok(writtenBytes > 150 * MIB && most < 100, `${most} MiB for ${writtenBytes} bytes`)
 })
 
-test('more tiny batches than one write takes are all stored', async () => {
+test('more batches than one write takes are stored, and more extents are merged', async () => {
   await using log = kit.newLog()
-  const batch = atSequence(0, 'a')
-  const outcomes = await Promise.all(newTopic(20_000).map(tp => outcomeOf(log.produce(tp, batch))))
-  assert.deepEqual(new Set(outcomes), new Set([0]))
+  const topic = newTopic(12_000)
+  for (const sequence of [0, 1]) {
+    const batch = atSequence(sequence, 'a')
+    const outcomes = await Promise.all(topic.map(tp => outcomeOf(log.produce(tp, batch))))
+    assert.deepEqual(new Set(outcomes), new Set([sequence]))
+  }
+  const { rewrittenExtents, errors } = await log.maintain([{ topicId: topic[0].topicId }])
+  assert.deepEqual([rewrittenExtents, errors], [24_000, []])
 })
