@@ -93,4 +93,11 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
     test: [HOURLY, 'when a caller writes after'],
     isNameComputed: true,
   },
+  {
+    rule: 'a log that a flush has just cut fails no shipment',
+    file: 'src/main/storage/tail-shipper.ts',
+    find: 'if (this.#sequence > sequence) return await this.#gather(goal)',
+    replacement: '',
+    test: ['test/main/storage/tail-shipper.test.ts', 'while the shipper waits to read it'],
+  },
 ]
