@@ -207,7 +207,8 @@ for (const nodes of [1, 3]) {
       site.ledger.goOn()
       await site.until(() => (members[0].open?.disk.isFull ? undefined : 'not full'))
       await pauseWriters(site)
-      await site.pass(10_000)
+      // Long enough for a request to the bucket to use up its retries.
+      await site.pass(60_000)
       assert.deepEqual([cache.sizeBytes, cache.evictions], [sizeBytes, 0])
       setOutage(site, false)
     }))
