@@ -24,7 +24,8 @@ import { MEMBER_REQUEST } from './member-requests.ts'
 /** The limits of all queues of a node together. */
 export const QUEUED_READS_MAX = 131_072
 export const QUEUED_BYTES_MAX: number = 64 * 1024 * 1024
-export const WRITE_WAIT_MS = 2000
+/** Half of the default time of a call, so that the write keeps the other half. */
+export const WRITE_WAIT_MS = 5000
 const SWEEP_MS = 50
 
 type Client = Pick<LeaderClient, 'leader' | 'read' | 'resumeWrites'>
