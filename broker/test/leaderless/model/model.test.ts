@@ -24,12 +24,13 @@ async function runSeed(cluster: TestCluster, seed: number, history: History) {
   const dice = new Dice(seed)
   await using brokers = new Brokers(cluster, dice.fork(), history.note)
   const run = new Run(brokers, dice, history.note)
+  const failoverPhase = dice.below(PHASES)
   for (let phase = 0; phase < PHASES; phase++) {
     // Only idle producers expire: no broker can recognize the retry of a forgotten batch.
     const expires = phase > 0 && dice.chance(50)
     if (expires) workerClock.advance(1)
     history.note({ type: 'phase', seed, expires })
-    await run.phase()
+    await run.phase(phase === failoverPhase)
   }
   await run.check(cluster.node(1))
   return {
@@ -61,7 +62,7 @@ test('each record is in the log once and in order, and no producer stops', async
   await runSeeds({
     count: seedCount('WAYMARK_LEADERLESS_SEEDS', 15),
     least: {
-      ...{ failedUploads: 2, commitsInDoubt: 2, duplicates: 5, lateRetries: 0.5 },
+      ...{ failedUploads: 2, commitsInDoubt: 2, duplicates: 5, lateRetries: 2 },
       ...{ finalGaps: 0.3, expiries: 0.3, resumed: 2, failovers: 0.2 },
     },
     async run(seed) {

@@ -49,6 +49,8 @@ export class ModelProducer {
   readonly deliveries: Deliveries = new Deliveries()
   /** The broker that the metadata names. */
   broker = 1
+  /** The broker whose responses do not arrive, until its connection ends. */
+  hanging: number | undefined
   epoch = 0
   readonly #style: 'java' | 'librdkafka'
   readonly #id: number
@@ -85,11 +87,13 @@ export class ModelProducer {
   /** The broker goes on with the connection's requests, but their responses are lost. */
   disconnect(broker: number): void {
     for (const request of this.#requestsAt(broker)) request.response = DISCONNECTED
+    if (broker === this.hanging) this.hanging = undefined
   }
 
   /** Takes the responses that have arrived, and sends a batch if it may. */
   step(): void {
-    for (const requests of this.#connections.values()) {
+    for (const [broker, requests] of this.#connections) {
+      if (broker === this.hanging) continue
       for (; requests[0]?.response !== undefined; requests.shift()) {
         this.#receive(requests[0], requests[0].response)
       }

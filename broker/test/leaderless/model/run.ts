@@ -13,7 +13,7 @@ import { ModelProducer, RETRIABLE, SEQUENCES } from './producer.ts'
 
 const PRODUCERS = 8
 const PARTITIONS = 3
-const STEPS = 150
+const STEPS = 100
 const STEP_MS = 4
 /** A producer with so many unacknowledged records adds none. */
 const BACKLOG_MAX = 30
@@ -46,15 +46,16 @@ export class Run {
   }
 
   /** Writes under faults, and then without them until nothing is in flight. */
-  async phase(): Promise<void> {
+  async phase(failsOver: boolean): Promise<void> {
     const [brokers, dice] = [this.#brokers, this.#dice]
+    await this.#hang(dice.some(this.#producers))
     brokers.faultPercent = dice.pick([10, 30, 60])
     const [movePercent, disconnectPercent] = [dice.pick([1, 5, 15]), dice.pick([1, 5, 25])]
     for (const producer of this.#producers) {
-      if (producer.deliveries.unsettled === 0 && dice.chance(15)) producer.leaveGap()
+      if (dice.chance(30) && producer.deliveries.unsettled === 0) producer.leaveGap()
       producer.add(1)
     }
-    const failover = dice.chance(25) ? sleep(dice.below(STEPS * STEP_MS)) : undefined
+    const failover = failsOver ? sleep(dice.below(STEPS * STEP_MS)) : undefined
     const background = Promise.allSettled([
       failover?.then(() => brokers.failOver(this.#partition(0))),
       this.#consume(dice.fork(), 20),
@@ -74,8 +75,6 @@ export class Run {
     }
     for (const one of await background) if (one.status === 'rejected') throw one.reason
     brokers.faultPercent = 0
-    // The retries that are left then find their batches in merged extents.
-    await brokers.call(dice.pick(BROKERS), log => log.maintain([{ topicId: this.#topicId }]))
     await until('all producers have their responses', () => {
       for (const producer of this.#producers) producer.step()
       return brokers.inFlight === 0 && this.#producers.every(p => p.deliveries.unsettled === 0)
@@ -93,6 +92,25 @@ export class Run {
       return this.#consumed.flat().length >= records.length
     })
     assert.deepEqual(this.#consumed.flat(), records)
+  }
+
+  /** Makes retries that are older than the last five batches, some of them in merged extents. */
+  async #hang(producers: readonly ModelProducer[]): Promise<void> {
+    const send = async (batches: number): Promise<void> => {
+      for (let left = batches; left > 0; left--) {
+        for (const producer of producers) producer.add(1)
+        for (const producer of producers) producer.step()
+      }
+      await until('the brokers have responded', () => this.#brokers.inFlight === 0)
+    }
+    for (const producer of producers) producer.hanging = producer.broker
+    await send(this.#dice.whole(1, 3))
+    for (const producer of producers) producer.broker = (producer.broker % BROKERS.length) + 1
+    await send(3)
+    await send(3)
+    const topics = [{ topicId: this.#topicId }]
+    await this.#brokers.call(this.#dice.pick(BROKERS), log => log.maintain(topics))
+    for (const producer of producers) for (const broker of BROKERS) producer.disconnect(broker)
   }
 
   async #consume(dice: Dice, fetches: number): Promise<void> {
