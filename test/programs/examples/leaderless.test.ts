@@ -8,13 +8,15 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { connect, createServer } from 'node:net'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import kafkajs from 'kafkajs'
 import { isInstalled } from '../../../broker/test/clients/programs.ts'
 import { skipFor } from '../../../broker/test/peers.ts'
+import type { Handlers } from '../../../examples/leaderless/messages.ts'
+import { kafkaServer } from '../../../examples/leaderless/server.ts'
 import { freeBasePort } from '../../support/free-ports.ts'
 import { projectRoot } from '../../support/project-root.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -120,6 +122,27 @@ test('a port that is in use ends all brokers, and leaves no data', TIMEOUT, asyn
   assert.deepEqual(await example.ended, [1, null])
   assert.match(example.output, /EADDRINUSE/)
   assert.deepEqual(readdirSync(example.directory), [])
+})
+
+test("a connection obeys a handler's pause, and releases each response", TIMEOUT, async t => {
+  const resumes: (() => void)[] = []
+  let released = 0
+  const heartbeat: Handlers['heartbeat'] = (_, exchange) => {
+    exchange.pauses.push(new Promise<void>(resume => resumes.push(resume)))
+    exchange.release = () => released++
+    return {}
+  }
+  const server = kafkaServer({ heartbeat } as Handlers)
+  await once(server.listen(0, HOST), 'listening')
+  const socket = connect((server.address() as AddressInfo).port, HOST).resume()
+  t.after(() => server.close())
+  t.after(() => socket.destroy())
+  socket.write('0000000a000c000000000001ffff'.repeat(2), 'hex')
+  for (const count of [1, 2]) {
+    await until(() => released >= count)
+    assert.equal(resumes.length, count)
+    resumes[count - 1]()
+  }
 })
 
 test('the example imports only the public API', () => {
