@@ -60,6 +60,8 @@ export async function buildBench(context: BenchContext, rows: number): Promise<v
 async function fill(rows: number): Promise<Memtables.Memtable> {
   const { Memtable } = await measuredModule<typeof Memtables>('shared/memtable/memtable')
   const memtable = new Memtable(new SharedArrayBuffer(rows * MEMTABLE_ROW_BYTES + 1024 * 1024))
+  // In releases up to 0.9.0, a memtable is its own writer.
+  const writer = memtable.writer ?? memtable
   const keys = new KeyBuilder()
   const values = new ValueMaker()
   const tp = new Uint8Array(TP_BYTES)
@@ -67,7 +69,7 @@ async function fill(rows: number): Promise<Memtables.Memtable> {
     putU32be(tp, UUID_BYTES, row % PARTITIONS)
     const key = keys.record(tp, KIND, recordKey(row))
     const value = values.of(row)
-    if (!memtable.insert(key, 0, key.length, row + 1, false, value, 0, value.length)) {
+    if (!writer.insert(key, 0, key.length, row + 1, false, value, 0, value.length)) {
       throw new Error('the memtable is too small for the bench')
     }
   }

@@ -4,7 +4,7 @@
  */
 import type { WriteParts } from '../../api.ts'
 import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
-import { RESERVED_WORDS, wordsFor } from '../../shared/memtable/memtable.ts'
+import { RESERVED_WORDS, wordsFor } from '../../shared/memtable/memtable-layout.ts'
 import { checkFields, checkNumber } from '../base/checks.ts'
 import { HEADROOM_BYTES } from '../shard/memtable-memory.ts'
 

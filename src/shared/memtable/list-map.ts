@@ -9,7 +9,8 @@
  * node of the list (lane-blocks.ts). It also finds entries that were appended since.
  */
 import { LaneBlocks, NUMBER_ENTRY_WORDS } from './lane-blocks.ts'
-import { LANES_ROWS_MIN, type Memtable } from './memtable.ts'
+import type { Memtable } from './memtable.ts'
+import { LANES_ROWS_MIN } from './memtable-layout.ts'
 import { numberKey } from './row-nodes.ts'
 
 export type ListMap = readonly number[]

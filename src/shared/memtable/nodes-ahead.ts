@@ -7,7 +7,8 @@
  * when the lanes lack keys.
  */
 import { LaneBlocks } from './lane-blocks.ts'
-import { LANES_ROWS_MIN, type Memtable } from './memtable.ts'
+import type { Memtable } from './memtable.ts'
+import { LANES_ROWS_MIN } from './memtable-layout.ts'
 import { touchNode } from './row-nodes.ts'
 
 /** The nodes of so many keys stay in the processor's nearer caches until the walk has them. */

@@ -19,7 +19,8 @@ import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RowBatchBuilder, RowBatchReader } from '../../codec/row-batch.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import { noteDropped } from '../../shared/memory/dropped-memory.ts'
-import { type Memtable, wordsFor } from '../../shared/memtable/memtable.ts'
+import type { Memtable } from '../../shared/memtable/memtable.ts'
+import { wordsFor } from '../../shared/memtable/memtable-layout.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
 import { PartitionHeads, TrialHeads } from '../writes/partition-heads.ts'
@@ -255,7 +256,7 @@ export class Shard {
 
   /** Invariant 4. @returns false when main has to post a memtable first */
   #makeRoomForCommitted(rows: number, sizeBytes: number): boolean {
-    while (!this.#active.memtable.hasRoomFor(rows, sizeBytes, 0)) {
+    while (!this.#active.memtable.writer.hasRoomFor(rows, sizeBytes, 0)) {
       if (this.#active.memtable.rowCount > 0) {
         if (!this.#freeze()) return false
         continue
@@ -342,7 +343,7 @@ export class Shard {
 
   /** Freezes the active memtable if the batch does not fit. @throws OVERLOADED, INVALID_REQUEST */
   #makeRoom(rows: number, keyBytes: number, valueBytes: number): void {
-    if (this.#active.memtable.hasRoomFor(rows, keyBytes, valueBytes)) return
+    if (this.#active.memtable.writer.hasRoomFor(rows, keyBytes, valueBytes)) return
     if (this.#active.memtable.rowCount === 0) throw tooLarge(rows, keyBytes + valueBytes)
     // A write that can never fit must not cause a flush, or be told to retry.
     expectFitting(this.#rows, this.#active.memtable.arena.words.length)
@@ -353,14 +354,14 @@ export class Shard {
         { details: { retryAfterMs: RETRY_AFTER_MS } },
       )
     }
-    if (!this.#active.memtable.hasRoomFor(rows, keyBytes, valueBytes)) {
+    if (!this.#active.memtable.writer.hasRoomFor(rows, keyBytes, valueBytes)) {
       throw tooLarge(rows, keyBytes + valueBytes)
     }
   }
 
   #insert(batch: RowBatchReader): void {
     // The beginning of a batch from a tail object may be in the manifest already.
-    const isInserted = this.#active.memtable.insertBatch(batch, this.#sequence)
+    const isInserted = this.#active.memtable.writer.insertBatch(batch, this.#sequence)
     // Never happens, as the whole batch had room. Half a batch must not be replicated.
     if (!isInserted) throw new Error(`memtable ${this.#active.id} is full within a batch`)
     this.#sequence = batch.header.last

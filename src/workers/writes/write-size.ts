@@ -4,7 +4,7 @@
  */
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
 import type { RowBatchBuilder } from '../../codec/row-batch.ts'
-import { wordsFor } from '../../shared/memtable/memtable.ts'
+import { wordsFor } from '../../shared/memtable/memtable-layout.ts'
 
 /** @throws INVALID_REQUEST if the rows so far exceed a whole memtable of so many words */
 export function expectFitting(rows: RowBatchBuilder, memtableWords: number): void {

@@ -59,7 +59,7 @@ function openFiles(): string[] {
 function flush(pool: IoPool, id: number): Promise<BuiltTable[]> {
   const memory = new SharedArrayBuffer(65_536)
   const key = new KeyBuilder().record(new Uint8Array(TP_BYTES), Uint8Array.of(1), Uint8Array.of(id))
-  new Memtable(memory).insert(key, 0, key.length, 1, false, key, 0, key.length)
+  new Memtable(memory).writer.insert(key, 0, key.length, 1, false, key, 0, key.length)
   return pool.run({
     ...{ type: 'flushTables', memory, lastSequence: 1, snapshots: [], cacheDirectory: directory },
     ...{ shard: SHARD, epoch: 1, firstTableId: id, lastTableId: id },

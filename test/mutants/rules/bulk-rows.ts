@@ -13,7 +13,7 @@ const SEEN = [
 export const BULK_ROW_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a list that a batch finds by its hash has the prefix of the row',
-    file: 'src/shared/memtable/memtable.ts',
+    file: 'src/shared/memtable/memtable-writer.ts',
     find: ' && nodes.hasKey(node, view, keyAt, prefixLength)',
     replacement: '',
     test: [WINDOW, 'partitions whose prefixes have the same hash'],

@@ -24,7 +24,7 @@ export const PLAN_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: "remembered ends do not outlast a change of the partition's row",
-    file: 'src/shared/memtable/memtable.ts',
+    file: 'src/shared/memtable/memtable-writer.ts',
     find: 'type === ROW_TYPE.partition',
     replacement: 'false',
     test: [WEAK, 'after a truncation'],

@@ -1,4 +1,4 @@
-/** Row batches for Memtable.insertBatch(). */
+/** Row batches for MemtableWriter.insertBatch(). */
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { joinBatch, RowBatchBuilder, RowBatchReader } from '../../../src/codec/row-batch.ts'
 import type { Version } from '../../support/rows/versions.ts'

@@ -35,7 +35,7 @@ function write(memtable: Memtable, offset: number, time?: number): boolean {
   row.lastOffset = row.maxTimestamp + FIRST
   const value = encodeExtent(out, row)
   const length = time === undefined ? 0 : value.length
-  return memtable.insert(key, 0, key.length, ++sequence, length === 0, value, 0, length)
+  return memtable.writer.insert(key, 0, key.length, ++sequence, length === 0, value, 0, length)
 }
 
 /** Both fields must give the same. @returns Infinity if no extent reaches the time */

@@ -35,7 +35,7 @@ function watchedMemtable(memory: SharedArrayBuffer, beforeLoad: () => void): Mem
 
 function insertAll(memtable: Memtable, keyOf: KeyOf, numbers: number[], sequence: number): void {
   for (const key of numbers.flatMap(list => numbers.map(rank => keyOf(list, rank)))) {
-    assert.ok(memtable.insert(key, 0, key.length, sequence, false, key, 0, key.length))
+    assert.ok(memtable.writer.insert(key, 0, key.length, sequence, false, key, 0, key.length))
   }
 }
 

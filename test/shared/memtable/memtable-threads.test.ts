@@ -41,7 +41,16 @@ async function write(
       const key = keyOf(row.list, row.offset)
       const value = valueBytesOf(row)
       const { isDelete } = row
-      const isIn = memtable.insert(key, 0, key.length, sequence, isDelete, value, 0, value.length)
+      const isIn = memtable.writer.insert(
+        key,
+        0,
+        key.length,
+        sequence,
+        isDelete,
+        value,
+        0,
+        value.length,
+      )
       assert.ok(isIn, 'the memtable is full')
       rows++
     }

@@ -106,7 +106,7 @@ describe('a memtable', () => {
     const key = keys.object(TOPIC).slice()
     const value = Uint8Array.of(1, 2, 3)
     const kept = key.slice()
-    memtable.insert(key, 0, key.length, 1, false, value, 0, value.length)
+    memtable.writer.insert(key, 0, key.length, 1, false, value, 0, value.length)
     key.fill(0xaa)
     value.fill(0xaa)
     assert.equal(found(memtable, kept, 1), textOf(row(kept, 1, Uint8Array.of(1, 2, 3))))
@@ -227,7 +227,7 @@ test('a batch goes in from a sequence on, with keys and lists that come back wit
     joinBatch(joined, builder.finish())
   }
   const shifted = Uint8Array.from([0, ...joined.view()]).subarray(1)
-  assert.equal(memtable.insertBatch(new RowBatchReader().reset(shifted), 3), true)
+  assert.equal(memtable.writer.insertBatch(new RowBatchReader().reset(shifted), 3), true)
   assert.equal(memtable.rowCount, model.versions.length)
   verifyScans(new MemtableCursor(memtable, 60), model.at(60))
   for (const version of model.versions) {
@@ -300,7 +300,7 @@ describe('room in a memtable', () => {
       const middle = (low + high) >>> 1
       const [rows, keyBytes, valueBytes] = totals(batch)
       const wanted = valueBytes - last.value.length + middle
-      if (memtable.hasRoomFor(rows, keyBytes, wanted)) low = middle
+      if (memtable.writer.hasRoomFor(rows, keyBytes, wanted)) low = middle
       else high = middle
     }
     return withValue(low)
@@ -317,12 +317,12 @@ describe('room in a memtable', () => {
         let sequence = 1
         for (; sequence <= longList; sequence++) {
           const one = [row(keys.extent(topicPartition(TOPIC, 0), longList - sequence), sequence)]
-          if (!memtable.hasRoomFor(...totals(one))) break
+          if (!memtable.writer.hasRoomFor(...totals(one))) break
           assert.equal(insert(memtable, one[0]), true, 'a single row')
         }
         for (const [i, parts] of batches.entries()) {
           let batch = makeBatch(parts, ++sequence)
-          if (!memtable.hasRoomFor(...totals(batch))) continue
+          if (!memtable.writer.hasRoomFor(...totals(batch))) continue
           if (i === batches.length - 1) batch = stretched(memtable, batch)
           for (const [at, version] of batch.entries()) {
             const isIn = insert(memtable, version)
@@ -369,12 +369,12 @@ describe('room in a memtable', () => {
 
   test('is not promised where it is not', () => {
     const memtable = create(MEMTABLE_BYTES_MIN)
-    assert.equal(memtable.hasRoomFor(1, 29, 100), true)
-    assert.equal(memtable.hasRoomFor(1, 29, MEMTABLE_BYTES_MIN), false)
-    assert.equal(memtable.hasRoomFor(10_000, 10_000, 0), false)
+    assert.equal(memtable.writer.hasRoomFor(1, 29, 100), true)
+    assert.equal(memtable.writer.hasRoomFor(1, 29, MEMTABLE_BYTES_MIN), false)
+    assert.equal(memtable.writer.hasRoomFor(10_000, 10_000, 0), false)
     const value = new Uint8Array(1000)
     let sequence = 1
-    while (memtable.hasRoomFor(1, 29, 1000)) {
+    while (memtable.writer.hasRoomFor(1, 29, 1000)) {
       assert.equal(insert(memtable, row(keys.extent(TP, sequence), sequence, value)), true)
       sequence++
     }

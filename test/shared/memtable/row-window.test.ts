@@ -72,7 +72,7 @@ test("a broker's batches leave the same bytes as their single rows", () => {
       for (const version of writes.flat()) assert.ok(insert(single, version))
       for (let at = 0; at < writes.length; ) {
         const count = 1 + random.below(5)
-        assert.ok(batched.insertBatch(batchOf(writes.slice(at, at + count), at + 1), 0))
+        assert.ok(batched.writer.insertBatch(batchOf(writes.slice(at, at + count), at + 1), 0))
         at += count
       }
       assert.equal(Buffer.compare(batched.arena.bytes, single.arena.bytes), 0)
@@ -91,7 +91,7 @@ test('a batch of any rows leaves the same versions as its single rows', () => {
       const writes = Array.from({ length: versions.at(-1)?.sequence ?? 1 }, (_, write) =>
         versions.filter(({ sequence }) => sequence === write + 1),
       )
-      assert.ok(batched.insertBatch(batchOf(writes, 1), 0))
+      assert.ok(batched.writer.insertBatch(batchOf(writes, 1), 0))
       assert.deepEqual(rowsOf(batched), rowsOf(single))
     }),
     { numRuns: 40 },
@@ -115,7 +115,7 @@ test('the passes find every list that exists, whatever the length of its prefix'
     ]).flat()
   const memtable = withLists(rowsAt(1))
   const searches = t.mock.method(memtable, 'findList')
-  assert.ok(memtable.insertBatch(batchOf([rowsAt(2)], 2), 1))
+  assert.ok(memtable.writer.insertBatch(batchOf([rowsAt(2)], 2), 1))
   assert.equal(searches.mock.callCount(), 0)
 })
 
@@ -132,7 +132,7 @@ test('partitions whose prefixes have the same hash keep their own lists', () => 
   }
   const rows = [...pair, ...pair].map((seed, i) => put(keys.extent(noise(20, seed), i), i + 2))
   const batched = withLists([])
-  for (const row of rows) assert.ok(batched.insertBatch(batchOf([[row]], row.sequence), 1))
+  for (const row of rows) assert.ok(batched.writer.insertBatch(batchOf([[row]], row.sequence), 1))
   assert.deepEqual(rowsOf(batched), rowsOf(withLists(rows)))
 })
 
@@ -141,10 +141,10 @@ test('a batch that does not fit stops at its first row without room', () => {
     put(keys.extent(tpOf(i), 0), 1, new Uint8Array(i === 40 ? 70_000 : 1)),
   )
   const memtable = create(65_536)
-  assert.equal(memtable.insertBatch(batchOf([rows], 1), 0), false)
+  assert.equal(memtable.writer.insertBatch(batchOf([rows], 1), 0), false)
   assert.equal(memtable.rowCount, 40)
   // The rest of that window is forgotten.
   const next = create()
-  assert.ok(next.insertBatch(batchOf([rows.slice(0, 1)], 1), 0))
+  assert.ok(next.writer.insertBatch(batchOf([rows.slice(0, 1)], 1), 0))
   assert.equal(next.rowCount, 1)
 })

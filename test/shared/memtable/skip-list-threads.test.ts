@@ -25,7 +25,7 @@ async function write({ memory, progress }: GrowingListsData, signal: AbortSignal
     while (Atomics.load(progress, PROGRESS.searches) <= rows) await setTimeout(1, 0, { signal })
     for (const rank of ranksOf(list)) {
       const key = keyOfRank(list, rank)
-      assert.ok(memtable.insert(key, 0, key.length, ++rows, false, key, 0, 0))
+      assert.ok(memtable.writer.insert(key, 0, key.length, ++rows, false, key, 0, 0))
       Atomics.store(progress, PROGRESS.rows, rows)
     }
   }

@@ -8,7 +8,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
 import { LaneBlocks } from '../../../src/shared/memtable/lane-blocks.ts'
-import { LIST, Memtable } from '../../../src/shared/memtable/memtable.ts'
+import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import { LIST } from '../../../src/shared/memtable/memtable-layout.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
 import { SkipList } from '../../../src/shared/memtable/skip-list.ts'
 import { Random, shuffled } from '../../support/random.ts'
@@ -117,7 +118,7 @@ function lanesOfOffsets(offsets: readonly number[]): Lane[] {
   const memtable = new Memtable(new SharedArrayBuffer(8_388_608))
   for (const [i, offset] of offsets.entries()) {
     const key = builder.extent(TP, offset)
-    assert.ok(memtable.insert(key, 0, key.length, i + 1, false, key, 0, 0))
+    assert.ok(memtable.writer.insert(key, 0, key.length, i + 1, false, key, 0, 0))
   }
   return verifiedLanes(memtable, memtable.firstList)
 }
@@ -145,7 +146,7 @@ test('keys that the lanes had no room for are found along the chain', () => {
   const search = new SearchKey()
   const inserted = shuffled(OFFSETS.slice(0, 3000), 2).filter((offset, i) => {
     const key = builder.extent(TP, offset)
-    return memtable.insert(key, 0, key.length, i + 1, false, key, 0, 0)
+    return memtable.writer.insert(key, 0, key.length, i + 1, false, key, 0, 0)
   })
   const list = memtable.firstList
   let missed = 0
@@ -165,7 +166,7 @@ for (const [kind, keys] of Object.entries(KINDS)) {
       let sequence = 0
       const versions = new Map<string, number[]>()
       const put = (key: Uint8Array): void => {
-        memtable.insert(key, 0, key.length, ++sequence, false, key, 0, 0)
+        memtable.writer.insert(key, 0, key.length, ++sequence, false, key, 0, 0)
         const name = Buffer.from(key).toString('hex')
         versions.set(name, [sequence, ...(versions.get(name) ?? [])])
       }

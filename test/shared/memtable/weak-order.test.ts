@@ -64,7 +64,7 @@ function readBesideWriter([visible, written, asked]: Uint8Array[][], random?: Ra
 /** As the worker does: in one batch. */
 function insert(memtable: Memtable, keys: Uint8Array[], sequence: number): void {
   const rows = keys.map(key => ({ key, isDelete: false, value: new Uint8Array(0) }))
-  assert.ok(memtable.insertBatch(batchOf([rows], sequence), 0))
+  assert.ok(memtable.writer.insertBatch(batchOf([rows], sequence), 0))
 }
 
 const ranks = (count: number): Row[] => Array.from({ length: count }, (_, i) => [2, 4 * i])

@@ -38,7 +38,7 @@ export function write(memtable: Memtable, rows: readonly Row[], sequence: number
     const key = keys.extent(tpOf(partition), base)
     const value = encodeExtent(out, { ...FIELDS, lastOffset: last ?? 0, position: sequence })
     const length = last === undefined ? 0 : value.length
-    assert.ok(memtable.insert(key, 0, key.length, sequence, length === 0, value, 0, length))
+    assert.ok(memtable.writer.insert(key, 0, key.length, sequence, length === 0, value, 0, length))
   }
 }
 

@@ -65,7 +65,9 @@ export function memtableOf(versions: readonly Version[]): Memtable {
 
 export function insertAll(memtable: Memtable, versions: readonly Version[]): void {
   for (const { key, sequence, isDelete, value } of versions) {
-    assert.ok(memtable.insert(key, 0, key.length, sequence, isDelete, value, 0, value.length))
+    assert.ok(
+      memtable.writer.insert(key, 0, key.length, sequence, isDelete, value, 0, value.length),
+    )
   }
 }
 

@@ -134,5 +134,14 @@ export function insert(memtable: Memtable, { key, sequence, isDelete, value }: V
   const bytes = new Uint8Array(valueStart + value.length + 1).fill(5)
   bytes.set(key, 3)
   bytes.set(value, valueStart)
-  return memtable.insert(bytes, 3, key.length, sequence, isDelete, bytes, valueStart, value.length)
+  return memtable.writer.insert(
+    bytes,
+    3,
+    key.length,
+    sequence,
+    isDelete,
+    bytes,
+    valueStart,
+    value.length,
+  )
 }
