@@ -141,7 +141,7 @@ function noteDone(queries: readonly FetchQuery[]): void {
   if (shared !== undefined) shared.doneCount++
 }
 
-/** An equal share for each shard that still reads. Smaller pages would wait for more GETs in turn. */
+/** An equal share for each shard that still reads. Smaller pages would take more rounds of GETs. */
 function workerPage({ maxBytes, extentsMax, shared }: FetchCall): FetchLimits {
   const shards = shared === undefined ? 1 : Math.max(1, shared.shardCount - shared.doneCount)
   return {

@@ -90,7 +90,7 @@ export const PLAN_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/reads-here.ts',
     find: "this.#writes.mayChange('planFetch', queries) || ",
     replacement: '',
-    test: ['test/store/append/await-writes.test.ts', 'with readPath auto'],
+    test: ['test/store/append/await-writes.test.ts', 'only a fetch that asks for it'],
   },
   {
     rule: 'a plan returns to the queries that missed in an earlier page',

@@ -10,6 +10,7 @@ import { Metastore, MetastoreError, type MetastoreOptions } from '../../../src/i
 import { Fetch } from '../../../src/main/api/fetch.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { clock } from '../../../src/shared/clock.ts'
+import { TestCluster } from '../cluster/test-cluster.ts'
 import { openStore, TP } from '../threads/actor.ts'
 import { append, basesOf, newRequest, partitionOf, requestOf } from './calls.ts'
 
@@ -175,4 +176,33 @@ test('a cold partition gets its plan, although a long one follows it', async () 
   await append(store, ...upTo(5000).map(i => ({ topicPartition, position: 20 * i })))
   const plans = await store.planFetch([...own.requests, { topicPartition, offset: 0 }], WIDE)
   assert.deepEqual(basesOf(plans), [upTo(5000), upTo(5000)])
+})
+
+test('another node plans a share of the budget, and more if the result has room', async t => {
+  const settings = { cluster: { replicationFactor: 1 } }
+  await using cluster = await TestCluster.start(2, { shards: 8, durability: 'os' }, settings)
+  const store = cluster.node(1)
+  const partitions = upTo(8).flatMap(
+    shard =>
+      upTo(100)
+        .map(partitionOf)
+        .find(tp => store.shardOf(tp) === shard) ?? [],
+  )
+  for (const topicPartition of partitions) {
+    await append(store, ...upTo(40).map(i => ({ topicPartition, position: 20 * i })))
+  }
+  const results = t.mock.method(Fetch.prototype, 'result').mock
+  // Node 2 has the odd shards.
+  const requests = partitions.toReversed().map(topicPartition => ({ topicPartition, offset: 0 }))
+  for (const awaitWrites of [false, true]) {
+    results.resetCalls()
+    const plans = await store.planFetch(requests, { maxBytes: 400, awaitWrites })
+    assert.deepEqual(
+      basesOf(plans),
+      upTo(8).map(i => upTo(i === 0 ? 40 : 0)),
+    )
+    const { parts } = results.calls[0].this as Fetch
+    const planned = basesOf(parts[6].found.plans)[0].length
+    assert.deepEqual([planned, results.callCount()], awaitWrites ? [40, 1] : [10, 2])
+  }
 })
