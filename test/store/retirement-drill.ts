@@ -30,9 +30,14 @@ interface Drill {
 }
 
 /** The source has one object, which is garbage in the copy. */
-export async function drill(t: TestContext, garbageDelayMs: number = HOUR_MS): Promise<Drill> {
+export async function drill(
+  t: TestContext,
+  garbageDelayMs: number = HOUR_MS,
+  deletes: 'conditional' | 'fenced' = 'conditional',
+): Promise<Drill> {
   const bucketClock = { aheadMs: 0 }
   const bucket = new TestBucket(new MemoryObjectStore(() => Date.now() + bucketClock.aheadMs))
+  if (deletes === 'fenced') bucket.withoutConditionalDeletes()
   const directory = await temporaryDirectory()
   const stores: Metastore[] = []
   t.after(async () => {
