@@ -12,6 +12,8 @@ import { appendAndDelete, MINUTE_MS, put, ShortRuns, TP } from './short-runs.ts'
 const PAUSE_MS = 61 * MINUTE_MS
 /** No periodic round begins within a run, and no request is hedged. */
 const QUIET = { garbageIntervalMs: 60 * MINUTE_MS, repeatSlowRequests: false } as const
+/** Shards share these as far as their timing allows, so the limits leave them out. */
+const CLAIM_CHECKS = { method: 'get', key: /\/node\/1\.json$/ } as const
 
 function onePerShard(store: Metastore): TopicPartition[] {
   const found = new Map<number, TopicPartition>()
@@ -33,13 +35,16 @@ test('the requests of an hourly run with eight shards', async t => {
   await leaveGarbage(runs, 8)
   const requestsOfRun = async (writes: boolean): Promise<number> => {
     runs.skip(PAUSE_MS)
-    const before = runs.bucket.count()
+    const [before, checksBefore] = [runs.bucket.count(), runs.bucket.count(CLAIM_CHECKS)]
     const store = await runs.open(QUIET)
     const places = writes ? onePerShard(store) : []
     await Promise.all(places.map(place => store.records('job').put(place, 'run', Buffer.of(1))))
     await store.close()
     assert.deepEqual(store.closeReport, { unshipped: [] })
-    return runs.bucket.count() - before
+    const requests = runs.bucket.count() - before
+    const checks = runs.bucket.count(CLAIM_CHECKS) - checksBefore
+    t.diagnostic(`${requests} requests with ${places.length} writes; ${checks} check the claim`)
+    return requests - checks
   }
   await requestsOfRun(false)
   assert.deepEqual(await runs.bucket.storedKeys('object/'), [])
@@ -49,8 +54,7 @@ test('the requests of an hourly run with eight shards', async t => {
   await requestsOfRun(true)
   // Each shard also flushes the row of the run before, and ships a tail object.
   const writing = await requestsOfRun(true)
-  t.diagnostic(`${reading} requests without writes, and ${writing} with a write to each shard`)
-  assert.ok(reading <= 56 && writing <= 150, `${reading} and ${writing} requests`)
+  assert.ok(reading <= 50 && writing <= 150, `${reading} and ${writing} requests`)
 })
 
 test('every shard gets its turn, although no run has time for all', async t => {
