@@ -76,7 +76,10 @@ export async function configLines(
   return lines.concat(
     await linesOf('waymark-broker', await brokerReader(release), {}, [
       ...fieldsOf('waymark-broker BrokerOptions').filter(field => !field.startsWith('metastore.')),
-      ...fieldsOf('waymark MetastoreOptions', 'metastore.'),
+      // The broker rejects a stateless store as a whole.
+      ...fieldsOf('waymark MetastoreOptions', 'metastore.').filter(
+        field => !field.startsWith('metastore.stateless'),
+      ),
       ...CLUSTER_FILES.map(field => `metastore.cluster.${field}`),
       ...TOKEN_FILES,
     ]),
