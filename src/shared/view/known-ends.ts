@@ -7,8 +7,8 @@
  *     change of a log, writes or deletes the partition's row.
  *  2. The memtables have all rows above the manifest's last sequence. The sequences of its tables
  *     would not tell that, because a compaction drops deletes.
- *  3. A place that outlives its read belongs to a calling thread, which sees only committed rows.
- *     So its ends stay true for their sequence after a rebuild or a failover.
+ *  3. A calling thread sees only committed rows, so its ends stay true for their sequence after a
+ *     rebuild or a failover. A worker drops its places at a rebuild (kept-places.ts).
  *
  * Memory order: all rows of the reader's snapshot come before its loads (row-nodes.ts). A later row
  * that it happens to see is skipped, or makes it give up.

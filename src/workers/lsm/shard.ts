@@ -19,6 +19,7 @@ import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RowBatchBuilder, RowBatchReader } from '../../codec/row-batch.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import { noteDropped } from '../../shared/memory/dropped-memory.ts'
+import { KeptPlaces } from '../../shared/memtable/kept-places.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { wordsFor } from '../../shared/memtable/memtable-layout.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
@@ -88,6 +89,7 @@ export class Shard {
   readonly #trialHeads = new TrialHeads(this.#heads)
   readonly #removals = new TopicRemovals()
   #ledger = new RequestLedger()
+  #places = new KeptPlaces()
   #openTables = OpenTables.EMPTY
   #active: NumberedMemtable
   /** Newest first. */
@@ -125,7 +127,11 @@ export class Shard {
    * Release it at the end of the request.
    */
   view(sequence: number = this.#sequence): ShardView {
-    return new ShardView(this.#memtables, this.#openTables, sequence)
+    const view = new ShardView(this.#memtables, this.#openTables, sequence)
+    // Another snapshot may lack rows, which only its caller finds out. It must teach no place.
+    const hasAllRows = sequence >= this.#openTables.lastSequence && sequence <= this.#sequence
+    if (hasAllRows) view.places = this.#places
+    return view
   }
 
   /**
@@ -302,6 +308,7 @@ export class Shard {
     this.#manifestBefore = this.#manifest ?? this.#manifestBefore
     this.#manifest = null
     this.#ledger = new RequestLedger()
+    this.#places = new KeptPlaces()
     this.#forgetCaches()
     this.#sequence = 0
     this.generation = generation

@@ -5,6 +5,7 @@ const PLANS = 'test/shared/view/fetch-plans.test.ts'
 const WEAK = 'test/shared/view/weak-ends.test.ts'
 const MODEL = 'test/store/append/plans-model.test.ts'
 const LONG = 'test/store/append/long-plans.test.ts'
+const WORKER = 'test/store/read-costs/fetches.test.ts'
 const HISTORIES: Mutant['test'] = [PLANS, 'in any history']
 
 export const PLAN_MUTANTS: readonly Mutant[] = [
@@ -42,6 +43,20 @@ export const PLAN_MUTANTS: readonly Mutant[] = [
     find: 'node = memtable.seekBefore(list,',
     replacement: 'node = 0 * memtable.seekBefore(list,',
     test: [WEAK, 'two appends'],
+  },
+  {
+    rule: "a worker's places do not outlast a rebuild",
+    file: 'src/workers/lsm/shard.ts',
+    find: 'this.#places = new KeptPlaces()',
+    replacement: '',
+    test: [WORKER, 'until a rebuild'],
+  },
+  {
+    rule: "a worker's places serve only snapshots that have all rows",
+    file: 'src/workers/lsm/shard.ts',
+    find: 'if (hasAllRows) ',
+    replacement: '',
+    test: [WORKER, 'that lacks rows'],
   },
   {
     rule: 'an attached thread knows how far its tables reach',

@@ -10,6 +10,7 @@ import { Metastore, MetastoreError, type MetastoreOptions } from '../../../src/i
 import { Fetch } from '../../../src/main/api/fetch.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { clock } from '../../../src/shared/clock.ts'
+import { planFetch } from '../../../src/shared/reads/fetch-reads.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 import { openStore, TP } from '../threads/actor.ts'
 import { append, basesOf, newRequest, partitionOf, requestOf } from './calls.ts'
@@ -81,16 +82,19 @@ test('a later write passes a long plan on the worker', async t => {
   const { store } = own
   const requests = [await newRequest(store, {}), await newRequest(store, {})]
   const answers = t.mock.method(engineOf(store).shards[0].link, 'take').mock
+  const { get } = planFetch.result
+  let writesBefore = 0
+  t.mock.method(planFetch.result, 'get', (...call: Parameters<typeof get>) => {
+    writesBefore = answers.calls.filter(({ result }) => result?.isWrite).length
+    return get(...call)
+  })
   const [, plans] = await Promise.all([
     store.append(requests[0]),
     store.planFetch(own.requests, WIDE),
     store.append(requests[1]),
   ])
   assert.deepEqual(basesOf(plans), [upTo(40_001)])
-  assert.deepEqual(
-    answers.calls.slice(-2).map(({ result }) => result?.isWrite),
-    [true, false],
-  )
+  assert.ok(writesBefore >= 2, `${writesBefore} writes were answered before the plan`)
 })
 
 test('the snapshot of a plan outlasts a compaction, or else the plan begins anew', async () => {

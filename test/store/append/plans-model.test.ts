@@ -213,7 +213,7 @@ async function runHistory(seed: number, setup: Setup, options: Partial<Metastore
 
 const SCENES: [name: string, Setup, Partial<MetastoreOptions>][] = [
   ['eight shards', 'one node', { shards: 8 }],
-  ['no block cache', 'one node', { shards: 3, blockCacheBytesMax: 0 }],
+  ['no caches in memory', 'one node', { shards: 3, blockCacheBytesMax: 0, tableMemoryBytesMax: 0 }],
   ['reads on the worker', 'one node', { shards: 3, readPath: 'worker' }],
   ['a cluster', 'a cluster', {}],
 ]
