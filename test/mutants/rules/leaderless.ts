@@ -85,7 +85,7 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
     test: [PRODUCE, 'not in the log never succeeds'],
   },
   {
-    rule: 'sequences wrap',
+    rule: 'a late retry is recognized across the wrap of sequences',
     file: 'broker/src/leaderless/sequences.ts',
     find: '(other - sequence + SEQUENCES) % SEQUENCES',
     replacement: 'other - sequence',
