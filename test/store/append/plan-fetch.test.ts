@@ -105,13 +105,14 @@ test('cold partitions are fetched concurrently, for a fetch and for an append', 
   const { clusterId } = source.store
   const cold = async (call: (store: Metastore) => Promise<unknown>): Promise<unknown> => {
     const options = { ...source.options, dataDir: join(source.options.dataDir, randomUUID()) }
+    // The store's own first reads may ask for a table before restore() resolves.
+    using held = bucket.hold(TABLE_GETS)
+    const before = bucket.calls.length
     await using store = await Metastore.restore({
       ...options,
       repeatSlowRequests: false,
       from: { clusterId },
     })
-    using held = bucket.hold(TABLE_GETS)
-    const before = bucket.calls.length
     const result = call(store)
     const tables = () =>
       new Set(
