@@ -74,8 +74,8 @@ async function compare(run: Run, scene: Scene): Promise<void> {
   await using leaderless = await start(run, scene, true)
   for (const [workload, step] of Object.entries(STEPS).filter(([name]) => run.wants(name))) {
     const caseOf = async (name: string, { child, load }: Subject): Promise<Case> => {
-      // A backlog must end before the cached records.
-      const neededBytes = workload === 'backlog' ? 2 * roundBytes + cacheBytes : 0
+      // A backlog must end before the cached records. Even a cache of size 0 keeps one object.
+      const neededBytes = workload === 'backlog' ? 2 * roundBytes + cacheBytes + 16 * MIB : 0
       const prepare = () => load.produce(neededBytes - load.backlogBytes)
       const round = () => measure(child, () => load[step](roundBytes))
       await prepare().then(round)
