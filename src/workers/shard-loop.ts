@@ -54,7 +54,7 @@ const RECORDS_PER_ROUND = 16
 export interface ShardLoopOptions {
   readonly data: ShardWorkerData
   /** Fills in a random UUID. */
-  readonly newId: (into: Uint8Array) => void
+  readonly newId: (into: Uint8Array, isShared?: boolean) => void
   /**
    * Sleeps for a moment in the middle of a request, until main has emptied a ring or posted a
    * memtable.

@@ -6,19 +6,19 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
 import { test } from 'node:test'
-import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
+import { DATA_FORMAT_DEFAULT, VERSION } from '../../src/codec/versions.ts'
 import { Shell, TOKEN } from '../main/cli/shell.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { until } from '../support/until.ts'
 
-const OLD = DATA_FORMAT_MAX - 1
+const OLD = DATA_FORMAT_DEFAULT - 1
 
 for (const command of ['waymark serve', 'waymark-broker --port 0']) {
   for (const flag of ['', `--data-format-max ${OLD}`]) {
     test(`${command} holds the format by ${flag || 'its config'}`, async () => {
       await using shell = await Shell.open()
       const [port] = await freePorts(1)
-      const dataFormatMax = flag === '' ? OLD : DATA_FORMAT_MAX
+      const dataFormatMax = flag === '' ? OLD : DATA_FORMAT_DEFAULT
       const store = { dataDir: 'data', objectStore: 'file:bucket', shards: 1, dataFormatMax }
       const options = command === 'waymark serve' ? store : { metastore: store }
       const config = { ...options, admin: { port, token: TOKEN } }

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
+import { DATA_FORMAT_DEFAULT, DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
 import { until } from '../support/until.ts'
 import { filesIn } from './files-in.ts'
@@ -31,6 +31,7 @@ test('the next format waits for every member and read replica, then keeps this r
   const { release: next, remove } = await changedRelease([
     [/(\bVERSION =) ['"][\d.]+['"]/, "$1 '99.0.0'"],
     [/(\bDATA_FORMAT_MAX =) \d+/, `$1 ${NEXT}`],
+    [/(\bDATA_FORMAT_DEFAULT =) \d+/, `$1 ${NEXT}`],
     [/(\bWIRE_VERSIONS = .*newest:) \d+/, '$1 99'],
     [/(\bADMIN_VERSIONS = .*newest:) \d+/, '$1 99'],
     // esbuild writes 5000 as 5e3.
@@ -67,7 +68,7 @@ test('the next format waits for every member and read replica, then keeps this r
   await until('only the replica is waited for', () => /^read replica [\w-]+$/.test(waitsFor))
   assert.deepEqual(
     await formats(),
-    NODE_IDS.map(() => DATA_FORMAT_MAX),
+    NODE_IDS.map(() => DATA_FORMAT_DEFAULT),
   )
 
   // Node 3 misses the raise: its dataDir has the old format, the bucket the new one.

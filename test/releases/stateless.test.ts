@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
-import { DATA_FORMAT_MAX } from '../../src/codec/versions.ts'
+import { DATA_FORMAT_DEFAULT, DATA_FORMAT_MAX } from '../../src/codec/versions.ts'
 import { Metastore } from '../../src/index.ts'
 import { engineOf } from '../../src/main/api/metastore.ts'
 import { DataFormat } from '../../src/main/node/data-format.ts'
@@ -70,11 +70,12 @@ test(
 test('an older node that is no member gets no rows once the format can rise', async t => {
   const { release, remove } = await changedRelease([
     [/(\bDATA_FORMAT_MAX =) \d+/, `$1 ${NEXT}`],
+    [/(\bDATA_FORMAT_DEFAULT =) \d+/, `$1 ${NEXT}`],
     [/(\bFORMAT_LOOK_MS =) [\de]+/, '$1 100'],
   ])
   t.after(remove)
   const Next = release.Metastore
-  const held = { dataFormatMax: DATA_FORMAT_MAX }
+  const held = { dataFormatMax: DATA_FORMAT_DEFAULT }
   // Node 1 has the only replica, and node 2 only holds the format.
   const settings = { releases: [Next, Next, Old], cluster: { ...CALM, replicationFactor: 1 } }
   await using cluster = await TestCluster.prepare(
@@ -84,7 +85,7 @@ test('an older node that is no member gets no rows once the format can rise', as
   )
   const formatOf = async (store: Metastore): Promise<number> => (await store.status()).dataFormat
   await Promise.all([cluster.open(1, held), cluster.open(2, held)])
-  await until(async () => (await formatOf(cluster.node(1))) === DATA_FORMAT_MAX)
+  await until(async () => (await formatOf(cluster.node(1))) === DATA_FORMAT_DEFAULT)
   await using present = await Metastore.open(cluster.statelessOptions())
   await using next = await Next.open(cluster.statelessOptions())
   const old = cluster.node((await cluster.join()).nodeId)
@@ -105,7 +106,7 @@ test('an older node that is no member gets no rows once the format can rise', as
   await restart(1)
   for (const store of [present, old]) await expectRejected(store, /node 1 allows data format/)
   await expectServing(next)
-  assert.equal(await formatOf(next), DATA_FORMAT_MAX)
+  assert.equal(await formatOf(next), DATA_FORMAT_DEFAULT)
 
   await restart(1, held)
   for (const store of [present, old]) await expectServing(store)
@@ -126,8 +127,8 @@ test('a member that has missed a raise guards the new format from its start', as
   await cluster.open(1)
   await cluster.close(1)
   const other = await cluster.open(2)
-  await until(async () => (await other.status()).dataFormat === DATA_FORMAT_MAX)
+  await until(async () => (await other.status()).dataFormat === DATA_FORMAT_DEFAULT)
   t.mock.method(DataFormat.prototype, 'start', () => {})
   const { current, ceiling } = engineOf(await cluster.open(1, { dataFormatMax: 2 })).dataFormat
-  assert.deepEqual([current, ceiling], [2, DATA_FORMAT_MAX])
+  assert.deepEqual([current, ceiling], [2, DATA_FORMAT_DEFAULT])
 })

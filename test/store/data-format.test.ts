@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { tableVersionOf } from '../../src/codec/table/table-format.ts'
-import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
+import { DATA_FORMAT_DEFAULT, VERSION } from '../../src/codec/versions.ts'
 import { Metastore, ReadReplica } from '../../src/index.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
 import { dump, load } from '../main/cli/offline/dumping.ts'
@@ -21,7 +21,7 @@ import { until } from '../support/until.ts'
 import { TestCluster } from './cluster/test-cluster.ts'
 import { lookOften } from './format-looks.ts'
 
-const OLD = DATA_FORMAT_MAX - 1
+const OLD = DATA_FORMAT_DEFAULT - 1
 const HOLD = { dataFormatMax: OLD }
 const TP = { topicId: randomUUID(), partition: 0 }
 
@@ -36,7 +36,7 @@ function placeIn(objectStore = new TestBucket()) {
 
 const formatOf = async (store: Metastore): Promise<number> => (await store.status()).dataFormat
 const rises = (store: Metastore): Promise<void> =>
-  until('the format has risen', async () => (await formatOf(store)) === DATA_FORMAT_MAX)
+  until('the format has risen', async () => (await formatOf(store)) === DATA_FORMAT_DEFAULT)
 
 async function expectHeldBy(store: Metastore, names: RegExp): Promise<void> {
   await until(`${names} holds the format`, async () => {
@@ -72,13 +72,13 @@ test('a new store keeps the older format until the option is removed', async () 
   await rises(store)
   assert.deepEqual((await store.status()).dataFormatHolders, [])
   await flushRow(store)
-  const both = [OLD, DATA_FORMAT_MAX].map(tableVersionOf)
+  const both = [OLD, DATA_FORMAT_DEFAULT].map(tableVersionOf)
   assert.deepEqual(await tableVersionsOf(options, store.clusterId), both)
 })
 
 test('one member holds the format, also while it is down', async () => {
   await using cluster = await TestCluster.start(3, { shards: 1, durability: 'os', ...HOLD })
-  const free = { dataFormatMax: DATA_FORMAT_MAX }
+  const free = { dataFormatMax: DATA_FORMAT_DEFAULT }
   await cluster.close(3)
   for (const nodeId of [1, 2]) {
     await cluster.close(nodeId)
@@ -149,8 +149,8 @@ test('the option cannot lower a format, but a load can', async () => {
   await using store = await Metastore.open({ ...late(), ...options })
   await using restored = await Metastore.restore({ ...late(), from: { clusterId } })
   await using _replica = await ReadReplica.open({ ...late(), clusterId })
-  for (const one of [store, restored]) assert.equal(await formatOf(one), DATA_FORMAT_MAX)
-  const text = `dataFormatMax is ${OLD}, but the cluster already has data format ${DATA_FORMAT_MAX}`
+  for (const one of [store, restored]) assert.equal(await formatOf(one), DATA_FORMAT_DEFAULT)
+  const text = `dataFormatMax is ${OLD}, but the cluster already has data format ${DATA_FORMAT_DEFAULT}`
   assert.equal(warnings.filter(one => one.startsWith(text)).length, 3)
 
   const target = { ...placeIn(), ...HOLD }

@@ -109,6 +109,9 @@ export const CALL_TRAITS: Readonly<Record<string, CallTraits>> = {
   planFetch: { ...BATCHED_READ, hasReadLatency: false },
   getProducer: READ,
   setProducer: WRITE,
+  newSharedObjectId: { ...OTHER, isFrequent: true },
+  preregisterSharedObjects: OTHER,
+  getObjectUsage: SHARD_READ,
 }
 
 export const CALL_NAMES: readonly string[] = Object.keys(CALL_TRAITS)

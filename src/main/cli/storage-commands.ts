@@ -105,8 +105,11 @@ async function collectGarbage(
   const holds = heldBy.map(holdText)
   if (holds.length > 0) paragraphs.push(['Garbage is held back by:', ...holds].join('\n  '))
   for (const id of relatives) {
+    const kept = heldBy.some(one => one.id === id && one.keepsSharedObjects)
+      ? `Kept all shared objects: cluster ${id}, the source or another copy of it, is not retired.`
+      : `Kept the objects that the related cluster ${id} may need.`
     paragraphs.push(
-      `Kept the objects that the related cluster ${id} may need.\n` +
+      `${kept}\n` +
         `If it has stopped permanently, run "waymark retire ${id}" with the config of this node.`,
     )
   }

@@ -4,9 +4,16 @@ import { claimKey, leasePrefix } from '../../codec/bucket/bucket-layout.ts'
 import { LEASE_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { decodeClaim } from '../../codec/files/node-file.ts'
-import { DATA_FORMAT_MAX, UNNAMED, VERSION, type Writer } from '../../codec/versions.ts'
+import {
+  DATA_FORMAT_MAX,
+  SHARED_FORMAT,
+  UNNAMED,
+  VERSION,
+  type Writer,
+} from '../../codec/versions.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { clock } from '../../shared/clock.ts'
+import { wantedFormat } from '../options/format-limit.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 
 /** A member that is down counts as it ran last, and one that has never started as the oldest. */
@@ -61,16 +68,28 @@ export function holderNotes({ dataFormat, dataFormatHolders = [] }: MetastoreSta
     .filter(needsAdvice)
     .map(holder => `${holder.name} (${reasonOf(holder)})`)
   if (names.length === 0) return []
+  // Only a node with sharedObjects lists holders that allow the format before it.
+  const sharedObjects = dataFormatHolders.some(
+    one => Math.max(dataFormat, one.dataFormatMax) >= SHARED_FORMAT - 1,
+  )
+  const wanted = wantedFormat({ sharedObjects })
   return [
-    `Data format ${dataFormat} is held by ${names.join(', ')}. It rises to ${DATA_FORMAT_MAX} ` +
-      `when all run ${VERSION} without dataFormatMax, and cannot go back.`,
+    `Data format ${dataFormat} is held by ${names.join(', ')}. It rises to ${wanted} ` +
+      `when all run ${VERSION} ${conditionsFor(wanted)}, and cannot go back.`,
     ...remediesFor(dataFormatHolders),
   ]
 }
 
+/** The options with which a node allows a format. */
+export function conditionsFor(dataFormat: number): string {
+  return `${dataFormat >= SHARED_FORMAT ? 'with sharedObjects and ' : ''}without dataFormatMax`
+}
+
 function reasonOf({ version, dataFormatMax }: DataFormatHolder): string {
   if (version === null) return 'never started, or unreadable'
-  return version === VERSION ? `dataFormatMax ${dataFormatMax}` : `release ${version}`
+  if (version !== VERSION) return `release ${version}`
+  const limit = `dataFormatMax ${dataFormatMax}`
+  return dataFormatMax === SHARED_FORMAT - 1 ? `no sharedObjects, or ${limit}` : limit
 }
 
 /** Advice for each holder that is another cluster. */

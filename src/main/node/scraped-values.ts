@@ -113,6 +113,18 @@ export const COUNTERS: Table<Value> = {
     'Rounds of heartbeats that this node has sent as a leader to confirm reads',
     (_, { clusterNode }) => clusterNode.node.readCounts().rounds,
   ],
+  waymark_shared_objects_released_total: [
+    'Shared objects that shards led by this node no longer need, counted once for each shard',
+    (_, { clusterNode }) => clusterNode.storage.sharedCounts.released,
+  ],
+  waymark_shared_objects_deleted_total: [
+    'Shared objects that this node has deleted because no shard held them, with unused ids',
+    (_, { clusterNode }) => clusterNode.storage.sharedCounts.deleted,
+  ],
+  waymark_shared_object_check_failures_total: [
+    'Times that shared objects were kept because a shard did not say whether it holds them',
+    (_, { clusterNode }) => clusterNode.storage.sharedCounts.unanswered,
+  ],
   waymark_event_loop_stalls_total: [
     'Times that the event loop was blocked for half an election timeout or longer',
     (_, { clusterNode }) => clusterNode.health.loopStalls.count,

@@ -71,7 +71,7 @@ export interface ShardOptions {
   /** An empty memtable from main; undefined while main has posted none. */
   takeMemtable: (shard: number) => NumberedMemtable | undefined
   now: () => number
-  newId: (into: Uint8Array) => void
+  newId: (into: Uint8Array, isShared?: boolean) => void
   /** The active memtable was frozen, and another one has taken its place. */
   onFrozen: (id: number, lastSequence: number) => void
   /**

@@ -10,6 +10,7 @@ import { ByteReader } from '../../../src/codec/bytes.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { notLeading } from '../../../src/main/shard/not-leading.ts'
 import { GarbageCollector } from '../../../src/main/storage/garbage-collector.ts'
+import { ObjectHolds } from '../../../src/main/storage/object-holds.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import type {
   CollectableObject,
@@ -101,11 +102,20 @@ class Fixture {
         if (type === 'collectRetired') {
           return { ...counts, objects: 0, bytes: 0, nextDueAt, progress: null, noted: [], gone: [] }
         }
-        return { ...counts, relatives: [], sizeBytes: 0, objectsUpTo: 3, nextDueAt, hasRemains }
+        return {
+          ...counts,
+          relatives: [],
+          elders: [],
+          sizeBytes: 0,
+          objectsUpTo: 3,
+          nextDueAt,
+          hasRemains,
+        }
       },
     }
     const context = {
       ...{ clusterId: SHARD_UUID, io, log: { term: () => 2 }, claim: { check: async () => {} } },
+      holds: new ObjectHolds(() => []),
       options: { garbageDelayMs: DELAY_MS, preregistrationTtlMs: TTL_MS, logger: SILENT },
     }
     Object.assign(clock, { wallMs: () => this.now, monotonicMs: () => this.now })

@@ -14,6 +14,7 @@ import { notLeading } from '../../../src/main/shard/not-leading.ts'
 import type { CompactionJob } from '../../../src/main/storage/compaction-picker.ts'
 import { GarbageCollector } from '../../../src/main/storage/garbage-collector.ts'
 import { ManifestCommitter } from '../../../src/main/storage/manifest-committer.ts'
+import { ObjectHolds } from '../../../src/main/storage/object-holds.ts'
 import type { StorageContext } from '../../../src/main/storage/storage-context.ts'
 import { TailShipper } from '../../../src/main/storage/tail-shipper.ts'
 import type { BuiltTable, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
@@ -83,6 +84,7 @@ export class SimLeader {
       ...{ clusterId: shard.clusterId, cacheDirectory: '', dataFormat: { current: 3 } },
       options: { ...times, compression: 'none', logger: SILENT },
       claim,
+      holds: new ObjectHolds(() => []),
       cancelled: { report() {} },
       tables: { add() {}, discard() {} },
       io: { run: (task: IoTask) => this.#run(task) },

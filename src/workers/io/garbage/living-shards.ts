@@ -13,7 +13,13 @@ export interface Living {
   readonly shards: ReadonlySet<string>
   /** Keys of the tables of all their manifests, also of those that a checkpoint keeps. */
   readonly namedTables: Set<string>
-  /** Of their committed manifests. */
+  /** The rows of the collecting cluster, and of all others. */
+  readonly own: LivingRows
+  readonly foreign: LivingRows
+}
+
+export interface LivingRows {
+  /** Of the committed manifests. */
   readonly tables: TableDescription[]
   /** The objects that have rows in the common history behind those manifests. */
   readonly objectIds: Set<string>
@@ -24,9 +30,12 @@ export async function readLiving(
   bucket: BucketAccess,
   shards: ReadonlySet<string>,
   retired: readonly { origin: OriginFile }[],
+  ownShards: readonly string[],
 ): Promise<Living | undefined> {
-  const living: Living = { shards, namedTables: new Set(), tables: [], objectIds: new Set() }
+  const noRows = (): LivingRows => ({ tables: [], objectIds: new Set() })
+  const living: Living = { shards, namedTables: new Set(), own: noRows(), foreign: noRows() }
   for (const shard of shards) {
+    const rows = ownShards.includes(shard) ? living.own : living.foreign
     const origin = await readOrigin(bucket, shard)
     const shared = retired.reduce(
       (most, other) => Math.max(most, sharedHistory(origin, other.origin) ?? 0),
@@ -38,11 +47,11 @@ export async function readLiving(
     addTables(living.namedTables, await readManifests(bucket, shard))
     for (const table of committed?.tables ?? []) {
       living.namedTables.add(tableKey(table))
-      living.tables.push(table)
+      rows.tables.push(table)
     }
     const flushed = committed?.lastSequence ?? 0
     if (flushed >= shared) continue
-    if (!(await readTails(bucket, shard, flushed, shared, living.objectIds))) return undefined
+    if (!(await readTails(bucket, shard, flushed, shared, rows.objectIds))) return undefined
   }
   return living
 }
