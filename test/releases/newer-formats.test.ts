@@ -251,7 +251,7 @@ test('a dump is not loaded', async t => {
   const directory = await temporaryDirectory()
   t.after(() => rm(directory, { recursive: true }))
   const options = { dataDir: join(directory, 'data'), objectStore: `file:${directory}/bucket` }
-  await assert.rejects(load(options, ['{"type":"waymark-dump","version":2}']), newer(2, 1))
+  await assert.rejects(load(options, ['{"type":"waymark-dump","version":3}']), newer(3, 2))
 })
 
 test('inspect names the versions', async () => {

@@ -12,11 +12,15 @@ interface Ancestor {
   sequence: number
 }
 
-/** What a restore has made a shard of. */
+/** What a restore or a split has made a shard of. */
 export interface ShardSource {
   clusterId: string
   /** The shard has all writes that the bucket had of its source: no earlier point, no damage. */
   isLatest: boolean
+  /** Only after a split: the number of the source's shards. */
+  shardCount?: number
+  /** Only after a split: the source has acknowledged no later write (shutdown-notes.ts). */
+  isComplete?: boolean
 }
 
 export interface OriginFile {
@@ -24,13 +28,16 @@ export interface OriginFile {
   shard: string
   /** The nearest first. */
   ancestors: Ancestor[]
-  /** Absent after a load, and after a restore by an earlier release. */
+  /** Absent after a load without a split, and after a restore by an earlier release. */
   source?: ShardSource
 }
 
 const isSource = objectOf<ShardSource>({
   clusterId: isUuid,
   isLatest: value => typeof value === 'boolean',
+  shardCount: (value): value is number | undefined =>
+    value === undefined || (isCount(value) && value > 0),
+  isComplete: value => value === undefined || typeof value === 'boolean',
 })
 const FILE = jsonFile<OriginFile>('waymark-origin', {
   shard: isUuid,

@@ -1,4 +1,4 @@
-/** The number of shards is fixed when a cluster is created. */
+/** The number of shards is set when a cluster is created. A split makes a cluster with more. */
 import { invalidRequest } from '../../codec/errors.ts'
 
 /** Where messages send a user who needs more shards. */
@@ -12,7 +12,7 @@ export const MORE_SHARDS = 'see "Move to a cluster with more shards" in docs/run
 export function expectShardCount(wanted: number | undefined, count: number, holder: string): void {
   if (wanted === undefined || wanted === count) return
   throw invalidRequest(
-    `shards is ${wanted}; ${holder} ${count}, and that number cannot be changed. ` +
+    `shards is ${wanted}; ${holder} ${count}, and only a split changes that number. ` +
       `Set shards to ${count} or remove it, or ${MORE_SHARDS}`,
   )
 }

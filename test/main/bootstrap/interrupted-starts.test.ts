@@ -91,6 +91,18 @@ class Site {
     }
   }
 
+  /** Does nothing if an earlier attempt has finished dataDir. */
+  async split(clusterId: string, lines: string[] = source.lines): Promise<void> {
+    const options = checkOptions({
+      dataDir: this.path,
+      objectStore: 'memory:unused',
+      logBytesMax: 65536,
+      clusterId,
+    })
+    if (!(await DataDir.isCreated(this.path)))
+      await loadDump(this.io, options, lines, { factor: 2 })
+  }
+
   /** @returns false if `attempt` has needed no more than these steps */
   async isInterrupted(steps: number, attempt: () => Promise<unknown>): Promise<boolean> {
     stepsLeft = steps
@@ -128,7 +140,7 @@ class Site {
 before(async () => {
   const site = new Site()
   const options = { dataDir: site.path, objectStore: site.bucket, shards: 2, workers: 1 }
-  await using store = await Metastore.open(options)
+  await using store = await Metastore.open({ ...options, sharedObjects: true })
   const topicId = randomUUID()
   const put = (key: string): Promise<unknown> =>
     store.partition(topicId, 0).records('a').put(key, Uint8Array.of(1))
@@ -186,6 +198,58 @@ for (const [name, how, more] of CASES) {
     assert.ok(steps > 15, `${steps} steps`)
   })
 }
+
+/** The dump of the source with one more object. */
+function withObject(objectId: string): string[] {
+  const sizes = { footerPosition: 0, sizeBytes: 0, totalDataBytes: 0, removedDataBytes: 0 }
+  const rest = { liveExtents: 0, updatedAt: 1, contentHash: [0, 0], dropped: [], shard: 0 }
+  return [
+    ...source.lines,
+    JSON.stringify({ type: 'object', objectId, state: 'preregistered', ...sizes, ...rest }),
+  ]
+}
+
+test('a split succeeds with the same config after two interruptions at any step', async () => {
+  const [clusterId, objectId] = [randomUUID(), randomUUID()]
+  const lines = withObject(objectId)
+  const whole = await Site.withSource()
+  await whole.split(clusterId, lines)
+  const [, ...expected] = await whole.lines({ clusterId, at: 'latest' })
+  let steps = 0
+  for (; ; steps++) {
+    const site = await Site.withSource()
+    const attempt = (): Promise<void> => site.split(clusterId, lines)
+    if (!(await site.isInterrupted(steps, attempt))) break
+    await site.isInterrupted(steps, attempt)
+    await attempt()
+    for (const from of [{ dataDir: site.path }, { clusterId, at: 'latest' }] as const) {
+      const [header, ...rows] = await site.lines(from)
+      assert.deepEqual(
+        [JSON.parse(header).sharedUpTo, rows],
+        [objectId, expected],
+        `${steps} steps`,
+      )
+    }
+    assert.deepEqual(await site.lines({ clusterId: source.clusterId, at: 'latest' }), source.lines)
+    fs.rmSync(site.path, { recursive: true })
+  }
+  assert.ok(steps > 30, `${steps} steps`)
+})
+
+test('a split continues with another dump only until it has published its cluster', async () => {
+  const [clusterId, objectId] = [randomUUID(), randomUUID()]
+  const site = await Site.withSource()
+  for (let steps = 0; !(await DataDir.isBeingCreated(site.path)); steps++) {
+    await site.isInterrupted(steps, () => site.split(clusterId))
+  }
+  const lines = withObject(objectId)
+  await site.publishOnly(() => site.split(clusterId, lines))
+  for (const other of [source.lines, lines.map(line => line.replace('shipped', 'changed'))]) {
+    await assert.rejects(site.split(clusterId, other), { code: 'CONFLICT' })
+  }
+  await site.split(clusterId, lines)
+  assert.equal(JSON.parse((await site.lines({ clusterId, at: 'latest' }))[0]).sharedUpTo, objectId)
+})
 
 test('a creation continues with the cluster that it has put into the bucket', async () => {
   const site = new Site()
