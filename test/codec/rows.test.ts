@@ -218,9 +218,15 @@ test('bytes after a row are CORRUPTION', () => {
   }
 })
 
+test('a released object has the state 3', () => {
+  const row = { ...object.row, state: rows.OBJECT_STATE.released }
+  const hex = Buffer.from(object.encode(new ByteWriter(), row)).toString('hex')
+  assert.equal(hex, `0203${object.hex.slice(4)}`)
+})
+
 test('an object state that is not known is CORRUPTION', () => {
   const value = Uint8Array.from(Buffer.from(object.hex, 'hex'))
-  for (const unknown of [3, 255]) {
+  for (const unknown of [4, 255]) {
     value[1] = unknown
     refuses(object.decode, value, `state ${unknown}`)
   }

@@ -24,6 +24,7 @@ import { PLAN_MUTANTS } from './rules/plans.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
+import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
 import { START_MUTANTS } from './rules/starts.ts'
@@ -40,6 +41,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...THREAD_MUTANTS,
   ...FOLLOWER_READ_MUTANTS,
   ...DELETION_MUTANTS,
+  ...SHARED_OBJECT_MUTANTS,
   ...REPORT_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,

@@ -118,7 +118,7 @@ export const COUNTERS: Table<Value> = {
     (_, { clusterNode }) => clusterNode.storage.sharedCounts.released,
   ],
   waymark_shared_objects_deleted_total: [
-    'Shared objects that this node has deleted because no shard held them, with unused ids',
+    'Deletes of shared objects that no shard held, also for ids that were never used',
     (_, { clusterNode }) => clusterNode.storage.sharedCounts.deleted,
   ],
   waymark_shared_object_check_failures_total: [

@@ -33,6 +33,16 @@ test('a cluster has its golden text', () => {
   assert.deepEqual(decodeCluster(Buffer.from(GOLDEN), 'the/file'), CLUSTER)
 })
 
+test('a split cluster has its golden text', () => {
+  const split = { ...CLUSTER, dataFormat: 5, sharedUpTo: ID, founders: [1] }
+  const golden =
+    `{"format":"waymark-cluster","version":1,"dataFormat":5,"clusterId":"${ID}",` +
+    `"hashing":"murmur2","shards":["${SHARDS[0]}","${SHARDS[1]}"],"createdAt":7,` +
+    `"sharedUpTo":"${ID}","founders":[1],"checksum":"fd4d2237ecabd07f"}\n`
+  assert.equal(new TextDecoder().decode(encodeCluster(split)), golden)
+  assert.deepEqual(decodeCluster(Buffer.from(golden), 'the/file'), split)
+})
+
 test('the same cluster has the same bytes, whatever the order of its fields', () => {
   const { clusterId, hashing, shards, createdAt } = CLUSTER
   const other = { founders: undefined, createdAt, shards, hashing, clusterId }
@@ -55,6 +65,7 @@ test('a field that is missing or wrong is CORRUPTION naming the file and the fie
     format: [undefined, 'waymark-committed', 1],
     version: [undefined, 0, '1'],
     clusterId: [undefined, 'x', ID.toUpperCase(), 5],
+    sharedUpTo: ['x', null, ID.toUpperCase()],
     hashing: [undefined, 'crc32', ''],
     shards: [undefined, [], 'x', {}, [SHARDS[0], 'x'], [null], Array(1025).fill(ID)],
     createdAt: [undefined, '7', 1.5, null, 2 ** 53],

@@ -138,6 +138,7 @@ test('a silent shard keeps shared objects, and no other garbage', async t => {
   // Each scan asks once, and the second only with a short timeout.
   const timeouts = mock.calls.map(call => call.arguments[4]?.timeoutMs)
   assert.deepEqual(timeouts, [10_000, 500])
+  assert.equal(mock.calls[0].arguments[3], 'linearizable')
   mock.restore()
   await drop(store, 1)
   await store.collectGarbage()

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { engineOf } from '../../../src/main/api/metastore.ts'
 import { drop, partitionIn, Site, share, statesOf } from './site.ts'
 
 /** The object is live only in the memtable of the source's shard 1. */
@@ -29,7 +30,7 @@ async function retiredCopy(t: TestContext) {
   await copy.collectGarbage()
   await source.collectGarbage()
   await site.retire(copy, 'source')
-  return { site, source, id }
+  return { site, source, id, retiredShard: engineOf(copy).cluster.shards[0] }
 }
 
 test("a copy releases nothing until its source's retirement is final, and says so", async t => {
@@ -59,7 +60,7 @@ test("an unflushed row keeps a retired copy's object", async t => {
 })
 
 test('a cluster with an elder postpones the shared objects of a retirement', async t => {
-  const { site, source, id } = await retiredCopy(t)
+  const { site, source, id, retiredShard } = await retiredCopy(t)
   const second = await site.restore('second', source)
   const listings = async (): Promise<number> => {
     site.bucket.calls.length = 0
@@ -69,6 +70,8 @@ test('a cluster with an elder postpones the shared objects of a retirement', asy
   }
   // One listing is for unknown objects. The retirement's search is not repeated.
   assert.deepEqual([await listings(), await listings()], [2, 1])
+  const tables = await site.bucket.storedKeys('shard/')
+  assert.ok(tables.some(key => key.startsWith(`shard/${retiredShard}/table/`)))
   await site.retire(source, 'second')
   await second.collectGarbage()
   assert.deepEqual(await site.objectIds(), [])

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
+import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RecordStore } from '../../../../src/index.ts'
+import { engineOf } from '../../../../src/main/api/metastore.ts'
+import { drop, SHARING, share } from '../../../store/shared-objects/site.ts'
 import { openStore, TP } from '../../../store/threads/actor.ts'
 import { expectBetween, type KnownLoad, stopwatch } from '../../../support/known-loads.ts'
 import { type CallFilter, TABLE_PUTS, TestBucket } from '../../../support/test-bucket.ts'
@@ -33,6 +36,29 @@ async function storedBytes(bucket: TestBucket, filter: CallFilter): Promise<numb
 }
 
 export const STORAGE_LOADS: readonly KnownLoad[] = [
+  {
+    title: 'shared objects are released by each shard, and deleted once',
+    metrics: [
+      ...['shared_objects_released_total', 'shared_objects_deleted_total'],
+      'shared_object_check_failures_total',
+    ],
+    async run(scrape) {
+      await using own = await openStore({ ...QUIET, ...SHARING, shards: 2 })
+      const { store } = own
+      for (let i = 0; i < 3; i++) await share(store)
+      await drop(store, 0, 1)
+      const engine = engineOf(store)
+      const silence = () => Promise.reject(new Error('silent'))
+      mock.method(engine.clusterShards[1], 'read', silence, { times: 1 })
+      await assert.rejects(engine.atLeader('collectGarbage', 0), /silent/)
+      await engine.atLeader('collectGarbage', 0)
+      await store.collectGarbage()
+      const after = await scrape.now(store)
+      assert.equal(after.sum('shared_objects_released_total'), 6)
+      assert.equal(after.sum('shared_objects_deleted_total'), 3)
+      assert.equal(after.sum('shared_object_check_failures_total'), 1)
+    },
+  },
   {
     title: 'written rows show in the memtable and the log, and then in the tail',
     metrics: [
