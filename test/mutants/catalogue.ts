@@ -27,6 +27,7 @@ import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
+import { SPLIT_MUTANTS } from './rules/splits.ts'
 import { START_MUTANTS } from './rules/starts.ts'
 import { STATELESS_MUTANTS } from './rules/stateless.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
@@ -45,6 +46,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...REPORT_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
+  ...SPLIT_MUTANTS,
   ...STATELESS_MUTANTS,
   ...MISS_MUTANTS,
   ...CLUSTER_READ_MUTANTS,

@@ -10,11 +10,9 @@ import type { Metastore, Partition, TopicPartition } from 'waymark'
 import { offsetsOf } from '../log/logs.ts'
 import { decodeEnd, END_KEY, PENDING_ROWS, readBatches } from '../log/pending/pending-rows.ts'
 import { batchesOf, isWhole } from '../log/producers/stored-batches.ts'
-import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
-import { homeOf } from '../topics/home.ts'
 import { appendBatches } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
-import { type FoundExtent, objectsOfRun } from './run-objects.ts'
+import { type FoundExtent, inheritedRun, objectsOfRun } from './run-objects.ts'
 
 /** A partition whose extents and rows do not reach its `end`. */
 interface Hole {
@@ -36,9 +34,9 @@ export async function appendOmitted(
   }
   if (holes.size === 0) return
   const [{ shard }] = partitions
-  const run = await homeOf(store, shard).records(RUN_ROWS).get(RUN_KEY)
+  const run = await inheritedRun(store, shard, await store.sourceOf(shard))
   if (run === undefined) return
-  for await (const object of objectsOfRun(store, shard, runRow.decode(run).objectIds, true)) {
+  for await (const object of objectsOfRun(store, shard, run.objectIds, true)) {
     // The partitions of a damaged object keep their holes, which their gaps then cover.
     if ('damage' in object) continue
     for (const extent of object.extents) {

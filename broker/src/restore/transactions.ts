@@ -25,6 +25,7 @@ import {
   noticesOf,
   STATE,
   scanRows,
+  shardOfTransaction,
   type TransactionRow,
   transactionRow,
   transactionRowsOf,
@@ -69,7 +70,11 @@ export async function resetTransactions(
     }
     await mapConcurrent(ids, WRITES_AT_ONCE, async ([id, timeoutMs]) => {
       const row = newRow(timeoutMs, { now: clock.wallMs(), spareId: await producerIds.take() })
-      await unfenced.writeOffline(transactionRowsOf(store, shard), writesOf(id, row))
+      const coordinator = shardOfTransaction(store, id)
+      await unfenced.writeOffline(transactionRowsOf(store, coordinator), writesOf(id, row))
+      if (coordinator === shard) return
+      // A split has left all ids of a parent in the one child that has its home.
+      await unfenced.writeOffline(transactionRowsOf(store, shard), writesOf(id, undefined))
     })
     await deleteAll(noticesOf(store, shard), {})
   }

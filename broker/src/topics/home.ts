@@ -23,6 +23,14 @@ export function homeOf(store: Metastore, shard: number): Partition {
   return store.partition(topicId, partition)
 }
 
+/** The home that a shard's parent had among `parents` shards. One of its children has it now. */
+export function parentHomeOf(store: Metastore, shard: number, parents: number): Partition {
+  const { topicId } = REGISTRY_PARTITION
+  let partition = 0
+  while (store.shardOf({ topicId, partition }) % parents !== shard % parents) partition++
+  return store.partition(topicId, partition)
+}
+
 /** The numbers of all shards. */
 export function shardsOf({ shardCount }: Pick<Metastore, 'shardCount'>): number[] {
   return Array.from({ length: shardCount }, (_, shard) => shard)

@@ -3,14 +3,17 @@
  * reads only the objects that have changed, and those that wait for their time.
  *
  * Invariant: each object with dead bytes is in `soon` or `later`, or has changed after `sequence`.
+ * So is each that another shard uses too: no row here changes when that one drops its extents.
  */
 import type { IdRange, ListedObject } from 'waymark'
 import { clock, IdRanges } from 'waymark/internal'
 import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
+import { liveBytesOf } from './live-bytes.ts'
 import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'
 import { MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { STALE_UPKEEP } from './read-options.ts'
 import { batchBytesOf } from './rewritten-objects.ts'
 import type { Rule } from './rule.ts'
 
@@ -22,6 +25,8 @@ const QUIET_MS = 10 * MINUTE_MS
 const LONG_QUIET_MS = 7 * 24 * 60 * MINUTE_MS
 /** The objects that wait so long are read again at most once in this time. */
 const LONG_PERIOD_MS = 6 * 60 * MINUTE_MS
+/** The other shards are asked so often whether they still use their part of an object. */
+const SHARED_PERIOD_MS = 24 * 60 * MINUTE_MS
 const DUE_OBJECTS_MAX = 10_000
 
 interface RepackMark {
@@ -130,7 +135,8 @@ export class Repack implements Rule {
     try {
       while (left.length > 0 && !pass.isOver) {
         const page = await this.#broker.store.listPartlyUsed(shard, left)
-        due.push(...page.objects.filter(object => this.#sort(object, pass.now, progress)))
+        const live = await liveBytesOf(this.#broker.store, page.objects, STALE_UPKEEP)
+        due.push(...page.objects.filter((one, i) => this.#sort(one, live[i], pass.now, progress)))
         progress.unmarkedRows += page.rowCount
         left = page.left
         if (left.length > 0) await pass.restAfter(page.rowCount)
@@ -144,18 +150,24 @@ export class Repack implements Rule {
     }
   }
 
-  /** Notes when to look at an object again. @returns whether it is due */
-  #sort(object: ListedObject, now: number, progress: Progress): boolean {
+  /**
+   * Notes when to look at an object again.
+   * @param liveBytes what all shards use of it
+   * @returns whether it is due
+   */
+  #sort(object: ListedObject, liveBytes: number, now: number, progress: Progress): boolean {
+    const { options } = this.#broker
     const { objectId, usedBytes, updatedAt } = object
     const batchBytes = batchBytesOf(object)
     if (usedBytes >= batchBytes) return false
-    const longDueAt = updatedAt + scaled(this.#broker.options, LONG_QUIET_MS)
-    if (2 * usedBytes < batchBytes || now >= longDueAt) {
+    const longDueAt = liveBytes < batchBytes ? updatedAt + scaled(options, LONG_QUIET_MS) : NEVER
+    if (2 * liveBytes < batchBytes || now >= longDueAt) {
       progress.soon.add(objectId)
       return Math.max(0, now - updatedAt) >= this.#quietMs
     }
     progress.later.add(objectId)
-    progress.laterAt = Math.min(progress.laterAt, longDueAt)
+    const askAt = liveBytes > usedBytes ? now + scaled(options, SHARED_PERIOD_MS) : NEVER
+    progress.laterAt = Math.min(progress.laterAt, longDueAt, askAt)
     return false
   }
 }

@@ -10,7 +10,7 @@ import { Broker, type BrokerOptions } from '../../src/index.ts'
 
 const HOST = '127.0.0.1'
 const FOUNDERS = [1, 2, 3]
-const IDS_MAX = 5
+const IDS_MAX = 6
 
 export class Members implements AsyncDisposable {
   readonly bucket: TestBucket = new TestBucket()

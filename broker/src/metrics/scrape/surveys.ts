@@ -1,7 +1,9 @@
 /** The values that only the metastore knows, for the shards that this broker leads. */
+
 import { nextTurn } from 'waymark/internal'
 import { SharedResult } from '../../base/shared-result.ts'
 import type { BrokerContext } from '../../requests/context.ts'
+import { liveBytesOf } from '../../upkeep/live-bytes.ts'
 import { LABELS_MAX } from '../counts.ts'
 import { Lags } from '../lag.ts'
 
@@ -72,9 +74,12 @@ export async function surveyObjects(
     for (let query = {}; ; ) {
       const options = { consistency: 'stale', priority: 'upkeep', signal } as const
       const page = await store.listObjects(shard, query, options)
-      for (const { dataBytes, usedBytes } of page.objects) {
+      const live = await liveBytesOf(store, page.objects, options)
+      for (const [i, { dataBytes, usedBytes }] of page.objects.entries()) {
         use.rows++
-        use.dataBytes += dataBytes
+        // After a split several shards list an object, and each counts its share.
+        use.dataBytes +=
+          live[i] > usedBytes ? Math.round(dataBytes * (usedBytes / live[i])) : dataBytes
         use.usedBytes += usedBytes
       }
       if (page.endOfStream) break

@@ -1,0 +1,230 @@
+/**
+ * Goal: after a split a broker has all acknowledged records, and skips offsets only where some may
+ * be missing. Its levelling and its restore work on shared objects.
+ * Method: brokers in this process. cluster/split.test.ts runs the commands and real clients.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import kafkajs from 'kafkajs'
+import { Metastore, type MetastoreOptions } from 'waymark'
+import { dump, load } from '../../../test/main/cli/offline/dumping.ts'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
+import type { Broker } from '../../src/index.ts'
+import { shardsOf } from '../../src/topics/home.ts'
+import {
+  ID_KEY,
+  scanRows,
+  shardOfTransaction,
+  transactionRow,
+} from '../../src/transactions/rows.ts'
+import { Members } from '../cluster/members.ts'
+import { call, crash, until } from '../support/kit.ts'
+import { createTopic } from '../support/wire-client.ts'
+import { WireProducer } from '../transactions/calls.ts'
+import { contentsOf, GAP, Scene } from './scene.ts'
+
+const PARTITIONS = Array.from({ length: 24 }, (_, i) => i)
+const DAY_MS = 86_400_000
+const FOR_EVER = { 'retention.ms': '-1' }
+const FAST = { 'waymark.acknowledge': 'log' }
+
+async function startOld(scene: Scene, configs: Record<string, string> = FOR_EVER): Promise<Broker> {
+  const broker = await scene.start({ metastore: scene.metastore({ sharedObjects: true }) })
+  await createTopic(broker.address, 'topic', PARTITIONS.length, configs)
+  return broker
+}
+
+/** Sends a record to each partition. @returns their distinct offsets */
+async function putAll(broker: Broker, value: string): Promise<number[]> {
+  const records = await broker.produce(
+    'topic',
+    PARTITIONS.map(partition => ({ partition, value })),
+  )
+  return [...new Set(records.map(({ offset }) => offset))]
+}
+
+/** As putAll(), but to whichever brokers lead. */
+async function sendAll({ address }: Broker): Promise<void> {
+  const client = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING })
+  const producer = client.producer({ createPartitioner: kafkajs.Partitioners.DefaultPartitioner })
+  await producer.connect()
+  const messages = PARTITIONS.map(partition => ({ partition, value: 'a' }))
+  await producer.send({ topic: 'topic', messages }).finally(() => producer.disconnect())
+}
+
+/** The options of a new store with three times the shards. */
+async function split(
+  scene: Scene,
+  { store }: Broker,
+  more: Partial<MetastoreOptions> = {},
+): Promise<MetastoreOptions> {
+  const options = scene.metastore({ shards: 3 * store.shardCount, ...more })
+  await load(options, await dump(options, store.clusterId), undefined, 3)
+  return options
+}
+
+async function objectsOf({ store }: Broker): Promise<string[]> {
+  const pages = await Promise.all(shardsOf(store).map(shard => store.listObjects(shard)))
+  return [...new Set(pages.flatMap(page => page.objects.map(one => one.objectId)))].sort()
+}
+
+for (const [kind, configs] of [
+  ['ordinary', FOR_EVER],
+  ['log-acknowledged', FAST],
+] as const) {
+  test(`a graceful stop leaves no gap in ${kind} topics, and nothing is uploaded`, async t => {
+    const scene = await Scene.of(t)
+    const old = await startOld(scene, configs)
+    await putAll(old, 'a')
+    const contents = await contentsOf(old)
+    await old.close()
+    const uploads = scene.bucket.count(RECORD_PUTS)
+    const broker = await scene.start({ metastore: await split(scene, old) })
+    assert.equal(scene.bucket.count(RECORD_PUTS), uploads)
+    assert.deepEqual(await contentsOf(broker), contents)
+    assert.deepEqual(await putAll(broker, 'b'), [1])
+  })
+}
+
+test("after a crash, each child adopts its part of the parent's last uploads", async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  for (const value of 'abc') await putAll(old, value)
+  const contents = await contentsOf(old)
+  await crash(old)
+  const broker = await scene.start({ metastore: await split(scene, old) })
+  assert.equal(broker.restored?.adopted.records, contents.length)
+  assert.deepEqual(await contentsOf(broker), contents)
+  assert.deepEqual(await putAll(broker, 'd'), [3])
+})
+
+test('an outdated dump leads to gaps', async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  const metastore = scene.metastore({ shards: 4 })
+  await old.store.flush()
+  const lines = await dump(metastore, old.store.clusterId)
+  await putAll(old, 'missing')
+  await old.close()
+  await load(metastore, lines, undefined, 2)
+  assert.deepEqual(await putAll(await scene.start({ metastore }), 'b'), [GAP])
+})
+
+for (const ending of [
+  'stop together',
+  'stop in turn',
+  'crash in part',
+  'lack the option',
+] as const) {
+  test(`log-acknowledged topics of three brokers that ${ending}`, async t => {
+    const scene = await Scene.of(t)
+    await using members = await Members.open()
+    const sharedObjects = ending !== 'lack the option'
+    const brokers = await Promise.all(
+      [1, 2, 3].map(id =>
+        members.start(id, { metastore: { ...members.metastoreOf(id), sharedObjects } }),
+      ),
+    )
+    const [first] = brokers
+    await until(() => brokers.every(({ store }) => store.sharesObjects === sharedObjects))
+    await createTopic(first.address, 'topic', PARTITIONS.length, FAST)
+    await sendAll(first)
+    if (ending === 'crash in part') await crash(first)
+    if (ending === 'stop in turn') for (const broker of brokers) await broker.close()
+    await Promise.all(brokers.map(broker => broker.close()))
+    const claim = await members.bucket.get(`cluster/${first.store.clusterId}/node/2.json`)
+    assert.equal(Buffer.from(claim as Uint8Array).includes('shutdown'), sharedObjects)
+    if (!sharedObjects) return
+    const broker = await scene.start({
+      metastore: await split(scene, first, { objectStore: members.bucket }),
+    })
+    const offsets = await putAll(broker, 'b')
+    if (ending === 'crash in part') assert.ok(offsets.every(offset => offset >= GAP))
+    else assert.ok(offsets.every(offset => offset > 0 && offset < GAP), `${offsets}`)
+  })
+}
+
+test('each transactional id moves to its new coordinator', async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  const ids = [...'abcdefghijkl']
+  for (const id of ids) {
+    using producer = await WireProducer.start(old.address, id)
+    assert.deepEqual([await producer.add('topic'), await producer.send('topic', id)], [0, 0])
+  }
+  await old.close()
+  const { store, restored } = await scene.start({ metastore: await split(scene, old) })
+  assert.equal(restored?.transactions.aborted, ids.length)
+  const places: string[] = []
+  for (const shard of shardsOf(store)) {
+    for await (const [id] of scanRows(store, shard, ID_KEY, transactionRow)) places.push(id + shard)
+  }
+  assert.deepEqual(
+    places.sort(),
+    ids.map(id => id + shardOfTransaction(store, id)),
+  )
+})
+
+test('levelling rewrites a shared object only when it has dead bytes, and restores work', async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  for (const value of 'abc') await putAll(old, value)
+  await old.advanceTime(DAY_MS)
+  const levelled = await objectsOf(old)
+  assert.equal(levelled.length, 2)
+  await old.close()
+  const metastore = await split(scene, old, { garbageDelayMs: 0 })
+  const broker = await scene.start({ metastore })
+  const { store } = broker
+  await Metastore.retire(metastore, old.store.clusterId)
+  await broker.advanceTime(8 * DAY_MS)
+  assert.deepEqual(await objectsOf(broker), levelled)
+
+  // One child of each parent deletes records. The rows of the other children do not change.
+  const { topics } = await call(broker.address, 'Metadata', 12, { topics: [{ name: 'topic' }] })
+  const partitions = [0, 1].map(parent => {
+    const isOwn = (partition: number): boolean =>
+      store.shardOf({ topicId: topics[0].topicId, partition }) % 2 === parent
+    return { partitionIndex: Number(PARTITIONS.find(isOwn)), offset: 3 }
+  })
+  await call(broker.address, 'DeleteRecords', 2, {
+    topics: [{ name: 'topic', partitions }],
+    timeoutMs: 30_000,
+  })
+  await broker.advanceTime(8 * DAY_MS)
+  assert.deepEqual(
+    (await objectsOf(broker)).filter(id => levelled.includes(id)),
+    [],
+  )
+  await until('the old objects are deleted', async () => {
+    await store.flush()
+    await store.collectGarbage()
+    const found = await Promise.all(levelled.map(id => scene.bucket.get(`object/${id}`)))
+    return found.every(bytes => bytes === null)
+  })
+
+  await putAll(broker, 'd')
+  const contents = await contentsOf(broker)
+  assert.equal(contents.length, 4 * PARTITIONS.length - 2 * 3)
+  const [restored, { gaps }] = await scene.restore(broker, { shards: 6 })
+  assert.deepEqual([await contentsOf(restored), gaps], [contents, []])
+})
+
+test('a broker gathers the small objects from before its split', async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  for (const value of 'abc') await putAll(old, value)
+  const [contents, small] = [await contentsOf(old), await objectsOf(old)]
+  await old.close()
+  const broker = await scene.start({ metastore: await split(scene, old) })
+  const [restored] = await scene.restore(broker, { shards: 6 })
+  for (const one of [broker, restored]) {
+    await one.advanceTime(DAY_MS)
+    assert.deepEqual(
+      (await objectsOf(one)).filter(id => small.includes(id)),
+      [],
+    )
+    assert.deepEqual(await contentsOf(one), contents)
+  }
+})
