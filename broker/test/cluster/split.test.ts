@@ -106,7 +106,10 @@ test('three brokers are split to six shards, and grow to six brokers', OPTIONS, 
   await using before = await Members.open()
   await using after = await Members.open()
   const storeOf = (members: Members, id: number): MetastoreOptions => ({
-    ...members.metastoreOf(id, { electionTimeoutMs: 1000, secret: 'the secret of the members of a test' }),
+    ...members.metastoreOf(id, {
+      electionTimeoutMs: 1000,
+      secret: 'the secret of the members of a test',
+    }),
     objectStore: `file:${shell.path('bucket')}`,
   })
   const start = (members: Members, id: number, more = {}): Promise<Broker> =>

@@ -141,7 +141,11 @@ for (const ending of [
     })
     const offsets = await putAll(broker, 'b')
     if (ending === 'crash in part') assert.ok(offsets.every(offset => offset >= GAP))
-    else assert.ok(offsets.every(offset => offset > 0 && offset < GAP), `${offsets}`)
+    else
+      assert.ok(
+        offsets.every(offset => offset > 0 && offset < GAP),
+        `${offsets}`,
+      )
   })
 }
 

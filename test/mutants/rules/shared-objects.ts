@@ -95,7 +95,7 @@ export const SHARED_OBJECT_MUTANTS: readonly Mutant[] = [
   {
     rule: 'shared objects, 11: with an elder, a retirement deletes none',
     file: 'src/main/storage/retired-collector.ts',
-    find: 'if (hasElder) {',
+    find: 'if (hasRelative) {',
     replacement: 'if (false) {',
     test: [RELATIVES, 'a cluster with an elder postpones'],
   },
@@ -105,5 +105,19 @@ export const SHARED_OBJECT_MUTANTS: readonly Mutant[] = [
     find: ' && !progress?.isPostponed',
     replacement: '',
     test: [RELATIVES, 'a cluster with an elder postpones'],
+  },
+  {
+    rule: 'shared objects, 11: a descendant postpones a retirement too',
+    file: 'src/workers/io/garbage/collect-garbage.ts',
+    find: 'listing.relatives.length > 0',
+    replacement: 'listing.relatives.some(one => one.isElder)',
+    test: [RELATIVES, 'keeps an object that the collecting cluster never had'],
+  },
+  {
+    rule: 'a restore keeps the shared objects of a split',
+    file: 'src/main/bootstrap/restore-cluster.ts',
+    find: 'sharedUpTo && {',
+    replacement: 'false && {',
+    test: [RELATIVES, 'a restore carries a split on'],
   },
 ]

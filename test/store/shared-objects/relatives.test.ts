@@ -5,7 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { Metastore, serveAdmin } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
+import { dump, load } from '../../main/cli/offline/dumping.ts'
+import { Shell, TOKEN } from '../../main/cli/shell.ts'
+import { requestOf } from '../append/calls.ts'
 import { drop, partitionIn, Site, share, statesOf } from './site.ts'
 
 /** The object is live only in the memtable of the source's shard 1. */
@@ -29,8 +33,9 @@ async function retiredCopy(t: TestContext) {
   await copy.compact({ shard: 0 })
   await copy.collectGarbage()
   await source.collectGarbage()
+  const [retiredShard] = engineOf(copy).cluster.shards
   await site.retire(copy, 'source')
-  return { site, source, id, retiredShard: engineOf(copy).cluster.shards[0] }
+  return { site, source, id, retiredShard }
 }
 
 test("a copy releases nothing until its source's retirement is final, and says so", async t => {
@@ -74,6 +79,57 @@ test('a cluster with an elder postpones the shared objects of a retirement', asy
   assert.ok(tables.some(key => key.startsWith(`shard/${retiredShard}/table/`)))
   await site.retire(source, 'second')
   await second.collectGarbage()
+  assert.deepEqual(await site.objectIds(), [])
+})
+
+test("a descendant's unflushed row keeps an object that the collecting cluster never had", async t => {
+  const site = await Site.of(t)
+  const source = await site.open()
+  const maker = await site.restore('maker', source)
+  const id = await share(maker)
+  await maker.close({ abrupt: true })
+  await load(site.optionsOf('loaded'), await dump(site.optionsOf('maker')))
+  await site.retire(await site.open('loaded'), 'source')
+  await source.collectGarbage()
+  assert.deepEqual(await site.objectIds(), [id])
+  await site.retire(maker, 'source')
+  await source.collectGarbage()
+  assert.deepEqual(await site.objectIds(), [])
+})
+
+test('a restore carries a split on, and its copy stops no older garbage', async t => {
+  const site = await Site.of(t)
+  const source = await site.open('source', { shards: 1 })
+  const other = await (await Site.of(t)).open()
+  const batches = [0, 1].map(shard => ({ topicPartition: partitionIn(other, shard) }))
+  const id = await source.newObjectId(batches[0].topicPartition)
+  await source.objects.put(id, new Uint8Array(20))
+  await source.append(requestOf(id, batches))
+  await source.flush()
+  const lines = await dump(site.optionsOf('source'), source.clusterId)
+  await load(site.optionsOf('split'), lines, undefined, 2)
+  const split = await site.open('split')
+
+  await using shell = await Shell.open()
+  const { port } = await serveAdmin(split, { port: 0, token: TOKEN })
+  Object.assign(shell.env, { WAYMARK_ADMIN: `127.0.0.1:${port}`, WAYMARK_TOKEN: TOKEN })
+  const advice = `Kept all shared objects: .*\\n.*"waymark retire ${source.clusterId}"`
+  assert.match(await shell.out('waymark gc'), new RegExp(advice))
+
+  await site.retire(source, 'split')
+  await share(split, [0])
+  await drop(split, 0)
+  await split.flush()
+  const copy = await site.restore('copy', split)
+  await split.collectGarbage()
+  assert.deepEqual(await site.objectIds(), [id])
+  await site.retire(split, 'copy')
+  await copy.collectGarbage()
+  assert.deepEqual([await site.objectIds(), await statesOf(copy, id)], [[id], ['unknown', 'live']])
+  await using attached = await Metastore.attach(copy.share())
+  assert.equal(attached.isSharedObject(id), true)
+  await drop(copy, 1)
+  await copy.collectGarbage()
   assert.deepEqual(await site.objectIds(), [])
 })
 
