@@ -63,7 +63,10 @@ function handleOf(disk: DiskAccess, fd: number): object {
       disk.later(name, [fd, ...args])
   return {
     fd,
-    read: async (...args: unknown[]) => ({ bytesRead: await method('read')(...args) }),
+    read: async (...args: unknown[]) => ({
+      bytesRead: await method('read')(...args),
+      buffer: args[0],
+    }),
     write: async (...args: unknown[]) => ({ bytesWritten: await method('write')(...args) }),
     readFile: method('readFile'),
     writeFile: method('writeFile'),

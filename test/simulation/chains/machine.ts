@@ -8,14 +8,18 @@ import type { Logger } from '../../../src/main/base/logger.ts'
 import type { RestoreRequest } from '../../../src/main/bootstrap/restore-request.ts'
 import { Engine } from '../../../src/main/node/engine.ts'
 import { openNodeWorld } from '../../../src/main/node/world.ts'
-import { checkOptions, type MetastoreOptions } from '../../../src/main/options/options.ts'
+import {
+  type CheckedOptions,
+  checkOptions,
+  type MetastoreOptions,
+} from '../../../src/main/options/options.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { CacheFiles } from '../../../src/workers/io/cache-files.ts'
 import type { Dice } from '../../support/dice.ts'
 import type { EventQueue } from '../core/event-queue.ts'
 import { logTo, type Trace } from '../core/trace.ts'
 import { Host, type StopKind } from '../nodes/host.ts'
-import { ioOf } from '../nodes/sim-io.ts'
+import { ioOf, type SimIo } from '../nodes/sim-io.ts'
 import { SimWorkers } from '../nodes/sim-workers.ts'
 import type { Tcp } from '../nodes/tcp.ts'
 import type { VirtualTime } from '../nodes/virtual-time.ts'
@@ -35,9 +39,11 @@ const SURVIVAL_MS = 700
 export interface MachineOptions {
   readonly id: number
   readonly settings: ChainSettings
-  readonly store: Pick<MetastoreOptions, 'cluster' | 'clusterId'>
+  readonly store: Partial<MetastoreOptions>
   /** Each start restores this, until dataDir has a cluster. */
   readonly restore?: RestoreRequest
+  /** Each start runs this command first, until dataDir has a cluster. */
+  readonly create?: (io: SimIo, options: CheckedOptions) => Promise<unknown>
   readonly bucket: ObjectStore
   readonly queue: EventQueue
   readonly time: VirtualTime
@@ -149,6 +155,7 @@ export class Machine {
         dice,
         workerDelayMs: () => 0.3,
         areWorkersHung: () => false,
+        hasOrderedIds: settings.hasOrderedIds,
       }),
       startMs: this.#options.queue.nowMs,
       rejections: 0,
@@ -170,9 +177,12 @@ export class Machine {
     })
     // Memtables are smaller than callers may choose.
     const options = { ...checked, memtableBytesMax }
-    const restore = volume.find('data/cluster.json') ? undefined : this.#options.restore
+    const { restore, create }: Partial<MachineOptions> = volume.find('data/cluster.json')
+      ? {}
+      : this.#options
     const { workers } = life
-    const world = openNodeWorld(options, restore).then(opened => ({ ...opened, workers }))
+    const open = () => openNodeWorld(options, restore).then(opened => ({ ...opened, workers }))
+    const world = create ? create(life.io, options).then(open) : open()
     Engine.open(options, restore, world).then(
       engine => this.#opened(life, engine),
       (error: unknown) => this.#failed(life, 'does not start', error),

@@ -31,6 +31,8 @@ export interface ChainSettings {
   readonly burst: number
   /** Whether idempotent producers call append() beside the writers. Only a scenario sets it. */
   readonly hasProducers?: boolean
+  /** See SimWorkersOptions. */
+  readonly hasOrderedIds?: boolean
 }
 
 export function drawSettings(dice: Dice): ChainSettings {

@@ -32,14 +32,14 @@ export class Site {
   /** The machines of the present cluster, which the writers use. */
   members: Machine[] = []
   readonly #time: VirtualTime
-  readonly #tcp = new Tcp(this.queue)
+  readonly tcp: Tcp = new Tcp(this.queue)
   /** By the id of a cluster. */
   readonly #invariants = new Map<string, Invariants>()
   #defect: unknown
 
   constructor(seed: number, dice: Dice, settings: ChainSettings, keepsTranscript: boolean) {
     const { queue } = this
-    const onDefect = this.#onDefect
+    const onDefect = this.onDefect
     const trace = keepsTranscript ? this.transcript.trace : NO_TRACE
     this.settings = settings
     this.dice = dice
@@ -56,9 +56,9 @@ export class Site {
     let uninstall = (): void => {}
     try {
       uninstall = installSubstitutes({
-        ...{ dice: this.dice.fork(), onDefect: this.#onDefect },
+        ...{ dice: this.dice.fork(), onDefect: this.onDefect },
         segmentBytesMax: this.settings.segmentBytes,
-        surroundings: () => this.#running()?.surroundings as Surroundings,
+        surroundings: () => this.running()?.surroundings as Surroundings,
       })
       await story()
     } finally {
@@ -74,7 +74,7 @@ export class Site {
     const { settings, queue, trace, bucket } = this
     const machine = new Machine({
       ...{ id: this.machines.length + 1, settings, queue, trace, bucket, dice: this.dice.fork() },
-      ...{ time: this.#time, tcp: this.#tcp, onDefect: this.#onDefect, ...options },
+      ...{ time: this.#time, tcp: this.tcp, onDefect: this.onDefect, ...options },
     })
     this.machines.push(machine)
     return machine
@@ -134,7 +134,7 @@ export class Site {
     }
     const fail = (error: Error & { code?: string }): void => {
       if (!/^(UNAVAILABLE|OVERLOADED|INDETERMINATE|CLOSED)$/.test(error.code ?? '')) {
-        this.#onDefect(error)
+        this.onDefect(error)
       }
       problem = error.message
       calledInLife = -1
@@ -149,21 +149,22 @@ export class Site {
     })
   }
 
-  readonly #onDefect = (error: unknown): void => {
+  readonly onDefect = (error: unknown): void => {
     this.#defect ??= error
   }
 
-  #running(): Machine | undefined {
+  /** The machine whose event runs. */
+  running(): Machine | undefined {
     return this.machines.find(({ host }) => host === this.#time.owner)
   }
 
   /** After an event and its microtasks. */
   readonly #afterEach = (): void => {
-    const machine = this.#running()
+    const machine = this.running()
     if (machine !== undefined) {
       if (this.members.includes(machine)) this.#observe(machine)
       machine.settle()
-      if (!machine.host.isUp) this.#tcp.closeOrphans()
+      if (!machine.host.isUp) this.tcp.closeOrphans()
     }
     if (this.#defect !== undefined) throw this.#defect
   }

@@ -17,6 +17,7 @@ import type { Dice } from '../../support/dice.ts'
 import type { SimIo } from '../nodes/sim-io.ts'
 import type { DiskAccess } from './disk-access.ts'
 import { fileSubstitutes } from './file-substitutes.ts'
+import { MOUNT_POINT } from './system-calls.ts'
 
 /** The surroundings of one process. */
 export interface Surroundings {
@@ -68,6 +69,7 @@ export function installSubstitutes(options: SubstituteOptions): () => void {
   })
   // Its length is part of the size of node.json.
   replace(os, { hostname: () => 'simulated' })
+  replace(os, { tmpdir: () => MOUNT_POINT })
   replace(IoPool.prototype, {
     run: (task: IoTask) => surroundings().io.run(task),
     close: () => surroundings().io.close(),

@@ -155,6 +155,13 @@ export class SystemCalls {
     this.#volume.makeDirectory(inner(path))
   }
 
+  mkdtemp(prefix: string): string {
+    let number = 0
+    while (this.exists(prefix + number)) number++
+    this.mkdir(prefix + number)
+    return prefix + number
+  }
+
   rename(from: string, to: string): void {
     this.#volume.rename(inner(from), inner(to))
   }

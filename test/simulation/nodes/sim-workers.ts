@@ -1,6 +1,6 @@
 /** The shard workers of one process: loops on this thread, which get their turn after each event. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { stampVersion4 } from '../../../src/codec/uuid.ts'
+import { orderedIds, stampVersion4 } from '../../../src/codec/uuid.ts'
 import type { SimulatedWorkers } from '../../../src/main/node/world.ts'
 import type { ShardThreads } from '../../../src/main/shard/shard-threads.ts'
 import type { StartWorker } from '../../../src/main/threads/worker-thread.ts'
@@ -18,6 +18,8 @@ export interface SimWorkersOptions {
   /** How long after an event a worker with something to do begins, at most. */
   readonly workerDelayMs: () => number
   readonly areWorkersHung: () => boolean
+  /** Objects get the product's ids, which shared objects need. Default: random ones. */
+  readonly hasOrderedIds?: boolean | undefined
 }
 
 export class SimWorkers implements SimulatedWorkers {
@@ -37,11 +39,12 @@ export class SimWorkers implements SimulatedWorkers {
   }
 
   readonly startWorker: StartWorker = data => {
-    const { dice } = this.#options
-    const newId = (into: Uint8Array): void => {
+    const { dice, hasOrderedIds } = this.#options
+    const randomId = (into: Uint8Array): void => {
       for (let i = 0; i < 16; i++) into[i] = dice.below(256)
       stampVersion4(into)
     }
+    const newId = hasOrderedIds ? orderedIds(Date.now, randomId) : randomId
     const loop = new ShardLoop({ data, newId, waitForMain: () => this.#waitForMain() })
     this.#loops.push(loop)
     const ended = async (): Promise<void> => {

@@ -1,0 +1,141 @@
+/** The related clusters of one bucket, and the operator who restores, splits and retires them. */
+import { randomUUID } from 'node:crypto'
+import type { RestorePoint } from '../../../src/api.ts'
+import { lineageOf } from '../../../src/codec/bucket/origin-file.ts'
+import { clusterIdsIn } from '../../../src/main/bootstrap/read-cluster.ts'
+import { retire } from '../../../src/main/bootstrap/retirement.ts'
+import { dumpLines, readState } from '../../../src/main/cli/offline/dump.ts'
+import { loadDump } from '../../../src/main/cli/offline/load.ts'
+import type { MetastoreOptions } from '../../../src/main/options/options.ts'
+import { bucketOf } from '../../../src/main/threads/io-pool.ts'
+import { readOrigin } from '../../../src/shared/bucket/bucket-reads.ts'
+import type { Machine, MachineOptions } from '../chains/machine.ts'
+import { expectOpen } from '../chains/promises.ts'
+import type { Site } from '../chains/site.ts'
+import { membersOf } from '../nodes/node-options.ts'
+import { Cluster, DELAY_MS, storeOf } from './cluster.ts'
+import { GuardedBucket } from './needs.ts'
+
+/** preregistrationTtlMs. */
+export const TTL_MS = 12_000
+
+export class Family {
+  readonly bucket: GuardedBucket
+  /** The clusters that are not retired, the oldest first. */
+  readonly active: Cluster[] = []
+  readonly counts = { restores: 0, unevenCopies: 0, loads: 0, splits: 0, retirements: 0 }
+  /** A copy began without any row of these, while only some shards of its source had one. */
+  readonly #missedByCopies = new Set<string>()
+  readonly #site: Site
+
+  constructor(site: Site) {
+    this.#site = site
+    this.bucket = new GuardedBucket(site)
+  }
+
+  /** Whether the object has the history of the accepted leak (docs/inside/storage.md). */
+  mayLeak(id: string): boolean {
+    return this.active.length + this.counts.retirements >= 3 && this.#missedByCopies.has(id)
+  }
+
+  async found(): Promise<void> {
+    const { settings, dice } = this.#site
+    const members = membersOf(Array.from({ length: settings.nodes }, (_, i) => i + 1))
+    const options = { ...this.#drawOptions(), sharedObjects: true }
+    const common = { members, insecure: true, replicationFactor: dice.pick([1, settings.nodes]) }
+    const machines = members.map(({ nodeId, ...listen }) => {
+      const cluster = { ...common, nodeId, listen, heartbeatIntervalMs: 300 }
+      const store = { ...options, ...(settings.nodes > 1 && { cluster }) }
+      return this.#site.addMachine({ store, bucket: this.bucket })
+    })
+    await this.#start(machines)
+    await this.#site.until(() =>
+      machines.every(({ open }) => open && storeOf(open).sharesObjects)
+        ? undefined
+        : 'the format is held',
+    )
+  }
+
+  restore(source: Cluster, at: RestorePoint): Promise<Cluster> {
+    this.counts.restores++
+    this.#site.trace(() => `-- ${source.name} is restored at ${JSON.stringify(at)}`)
+    return this.#copy(source, 1, {
+      restore: { sourceId: source.file.clusterId, at, isPartial: false },
+    })
+  }
+
+  load(source: Cluster, at: RestorePoint, factor: number): Promise<Cluster> {
+    this.counts[factor === 1 ? 'loads' : 'splits']++
+    this.#site.trace(() => `-- ${source.name} is split by ${factor} at ${JSON.stringify(at)}`)
+    return this.#copy(source, factor, {
+      async create(io, options) {
+        const state = await readState(io, { clusterId: source.file.clusterId, at })
+        const lines: string[] = []
+        for await (const line of dumpLines(io, state, () => {})) lines.push(JSON.stringify(line))
+        await loadDump(io, options, lines, { factor })
+      },
+    })
+  }
+
+  async retire(cluster: Cluster): Promise<void> {
+    const site = this.#site
+    const { machines, file } = cluster
+    // Nobody can collect an object whose rows have never reached the bucket.
+    await cluster.call('shipTail()', store => store.shipTail())
+    await expectOpen(site, machines)
+    for (const machine of machines) machine.stop('kill')
+    await site.until(() => (machines.some(({ host }) => host.isUp) ? 'a node runs on' : undefined))
+    this.active.splice(this.active.indexOf(cluster), 1)
+    await site.dice
+      .pick(this.active)
+      .call(`retire ${cluster.name}`, async (_, { io, cluster: own }) => {
+        if (!(await clusterIdsIn(io)).includes(file.clusterId)) return
+        const origin = await readOrigin(bucketOf(io), own.shards[0])
+        await retire(io, file.clusterId, file.shards, lineageOf(origin))
+      })
+    this.counts.retirements++
+  }
+
+  async #copy(
+    source: Cluster,
+    factor: number,
+    how: Pick<MachineOptions, 'restore' | 'create'>,
+  ): Promise<Cluster> {
+    const { bucket } = this
+    const shards = source.file.shards.length
+    const settings = { ...this.#site.settings, shards: shards * factor }
+    const copy = await this.#start([
+      this.#site.addMachine({ store: this.#drawOptions(), settings, bucket, ...how }),
+    ])
+    const ids = [...bucket.objectIds]
+    const [inCopy, inSource] = [await copy.rowCounts(ids), await source.rowCounts(ids)]
+    if (inCopy.some((rows, i) => rows > 0 && rows < inSource[i] * factor))
+      this.counts.unevenCopies++
+    for (const [i, id] of ids.entries()) {
+      if (inCopy[i] === 0 && inSource[i] > 0 && inSource[i] < shards) this.#missedByCopies.add(id)
+    }
+    return copy
+  }
+
+  async #start(machines: readonly Machine[]): Promise<Cluster> {
+    for (const machine of machines) machine.start()
+    await expectOpen(this.#site, machines)
+    const cluster = new Cluster(this.#site, this.bucket, machines)
+    this.active.push(cluster)
+    await cluster.readLogs()
+    return cluster
+  }
+
+  /** Without tails, the shards of a copy are as far apart as their flushes. */
+  #drawOptions(): Partial<MetastoreOptions> {
+    const { dice } = this.#site
+    return {
+      clusterId: randomUUID(),
+      sharedObjects: dice.chance(50),
+      garbageDelayMs: DELAY_MS,
+      preregistrationTtlMs: TTL_MS,
+      garbageIntervalMs: dice.pick([null, null, 5000]),
+      tailIntervalMs: dice.pick([null, null, null, 5000]),
+    }
+  }
+}

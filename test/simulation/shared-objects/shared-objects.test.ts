@@ -1,0 +1,27 @@
+/**
+ * Goal: no cluster deletes an object that a log, a reader or a checkpoint of any relative needs, and
+ * in the end no object is left, but for the accepted leak.
+ * Method: whole nodes in virtual time (story.ts). WAYMARK_SHARING_SEEDS runs more seeds.
+ * @slow
+ */
+import { test } from 'node:test'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
+import { withTranscript } from '../core/failure.ts'
+import { simulateSharing } from './simulation.ts'
+
+test('shared objects stay while needed, through crashes, restores, splits and retirements', () =>
+  runSeeds({
+    count: seedCount('WAYMARK_SHARING_SEEDS', 50),
+    least: {
+      ...{
+        shared: 4,
+        deletedEarly: 1,
+        checkpoints: 0,
+        unevenCopies: 0,
+        splits: 0,
+        retirements: 0.5,
+      },
+      ...{ crashesBeforeQuestions: 0, crashesAfterQuestions: 0, silences: 0 },
+    },
+    run: seed => withTranscript(simulateSharing(seed)),
+  }))
