@@ -17,6 +17,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   tables: ['the bytes of SSTables for an extent, in eight data sets', () => import('../broker/bench/tables/suite.ts')],
   cold: ['what a store far larger than its caches asks of the bucket', () => import('./cold/suite.ts')],
   endurance: ['three members on one shard of a billion extents, whose leader is killed', () => import('./endurance/suite.ts')],
+  split: ['the stop and the memory of a split of the shards', () => import('./split/suite.ts')],
   soak: ["the store's rates and memory under a long load", () => import('./soak/suite.ts')],
   broker: ['producers, consumers, starts and failovers, beside Apache Kafka', () => import('../broker/bench/suite.ts')],
   size: ['the broker among 10 000 quiet partitions and 2000 clients, beside Apache Kafka', () => import('../broker/bench/size/suite.ts')],

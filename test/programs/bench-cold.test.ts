@@ -54,6 +54,12 @@ test('round trips are the longest chain, however unequal the gets are', async ()
   assert.equal(lockstep.roundTrips, 3)
 })
 
+test('the split measures its stop and both commands', async () => {
+  const [{ details = {} }] = (await benchSmall(['split'])).figures
+  for (const name of ['stop, s', 'dump, CPU s', 'load, peak MiB'])
+    assert.ok(details[name] > 0, name)
+})
+
 test('the endurance run goes on after both kills', async () => {
   const [{ details = {}, targets = [] }] = (await run('endurance')).figures
   for (const kind of ['commits', 'lookups', 'retention', 'tables'])
