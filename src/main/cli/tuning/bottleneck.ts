@@ -1,6 +1,8 @@
 /** Names what has limited a trial. The verdict is a function of the measured figures alone. */
+
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
 import { countText, durationText, plural } from '../../base/units.ts'
+import { MORE_SHARDS } from '../../bootstrap/shard-count.ts'
 import { sum } from './latencies.ts'
 
 /** A thread or disk that is at work for this share of the time makes calls wait. */
@@ -155,7 +157,8 @@ function worker(node: NodeFigures, trial: Measured): Found | false {
   const advice =
     own.length > 1
       ? 'Raise workers.'
-      : 'A shard has only one worker, so create the cluster with more shards, and raise workers.'
+      : 'A shard has only one worker, so use more shards, and raise workers. ' +
+        `For existing data, ${MORE_SHARDS}.`
   return {
     part: 'worker',
     weight,

@@ -24,7 +24,7 @@ export interface Log {
   kept: number
 }
 
-/** The partitions of one shard: an object has extents of one shard only. */
+/** The partitions of one shard: the trials' objects are not shared between shards. */
 export interface ShardLogs {
   readonly number: number
   readonly logs: Log[]

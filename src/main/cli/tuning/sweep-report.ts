@@ -1,6 +1,7 @@
 /** The results of `waymark tune` in words, and as a page with the curves. */
 import { type Chart, chart, escaped, reportPage, table, tiles } from '../../admin/pages.ts'
 import { bytesText, countText, durationText, plural } from '../../base/units.ts'
+import { MORE_SHARDS } from '../../bootstrap/shard-count.ts'
 import type { Settings } from '../../config/settings.ts'
 import { isClearlyFaster, type Point, rateLimit, type Sweep, speedUp } from './sweep.ts'
 import {
@@ -25,11 +26,19 @@ export function sweepWarnings({ after, curves, scaling }: Sweep): string {
   return warnings(after, [...curves.flatMap(({ points }) => points), ...scaling])
 }
 
+/** A split only multiplies the shards, so existing data gets the next multiple. */
+function howToGet(shards: number, present: number): string {
+  if (shards <= present) return 'only for a new cluster'
+  const factor = Math.ceil(shards / present)
+  const command = `waymark load --split ${factor}`
+  return `existing data gets ${factor * present} by "${command}": ${MORE_SHARDS}`
+}
+
 /** The changes as lines of the config. Empty if there are none. */
 export function configLines({ changes }: Sweep, { isBroker, settings }: Advised): string {
   const { threads, ...options } = changes
   const lines = Object.entries(options).map(([name, value]) => {
-    if (name === 'shards') return `shards: ${value} # only for a new cluster`
+    if (name === 'shards') return `shards: ${value} # ${howToGet(Number(value), settings.shards)}`
     if (name !== 'ioThreads') return `${name}: ${exactText(name, value)}`
     const min = Math.min(settings.ioThreads.min, Number(value))
     return `ioThreads: { ${min > 1 ? `min: ${min}, ` : ''}max: ${value} }`

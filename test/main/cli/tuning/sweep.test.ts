@@ -34,6 +34,10 @@ test('the best values are chosen, each on top of those before, and only they are
     [25_000, 50_000, 100_000, 100_000],
   )
   assert.equal(configLines(result, NODE_CONFIG), 'workers: 4\nreadPath: worker')
+  const adviceFor = (shards: number): string =>
+    configLines({ ...result, changes: { shards } }, NODE_CONFIG)
+  assert.equal(adviceFor(4), 'shards: 4 # only for a new cluster')
+  assert.match(adviceFor(12), /^shards: 12 # .* 16 by "waymark load --split 2": .*cluster\.md$/)
   assert.equal(adviceText(await sweepOf(() => ({})), NODE_CONFIG), 'No change is advised.')
 })
 
