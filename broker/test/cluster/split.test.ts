@@ -150,7 +150,7 @@ test('three brokers are split to six shards, and grow to six brokers', OPTIONS, 
   await send(first, 'commit')
   await until('the old cluster is collected', async () => {
     await first.store.flush()
-    return (await first.store.collectGarbage()).heldBy.length === 0
+    return (await first.store.collectGarbage()).heldBy?.length === 0
   })
 
   await withAdmin(brokers[5], expectGroupsAndAcls)

@@ -11,6 +11,8 @@ import { Metastore, type MetastoreOptions } from 'waymark'
 import { dump, load } from '../../../test/main/cli/offline/dumping.ts'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Broker } from '../../src/index.ts'
+import { surveyObjects } from '../../src/metrics/scrape/surveys.ts'
+import type { BrokerContext } from '../../src/requests/context.ts'
 import { shardsOf } from '../../src/topics/home.ts'
 import {
   ID_KEY,
@@ -184,6 +186,9 @@ test('levelling rewrites a shared object only when it has dead bytes, and restor
   await Metastore.retire(metastore, old.store.clusterId)
   await broker.advanceTime(8 * DAY_MS)
   assert.deepEqual(await objectsOf(broker), levelled)
+  const context = { store, leadership: { shards: shardsOf(store) } } as unknown as BrokerContext
+  const { dataBytes, usedBytes } = await surveyObjects(context, t.signal)
+  assert.equal(dataBytes, usedBytes, 'the metrics show no dead bytes')
 
   // One child of each parent deletes records. The rows of the other children do not change.
   const { topics } = await call(broker.address, 'Metadata', 12, { topics: [{ name: 'topic' }] })

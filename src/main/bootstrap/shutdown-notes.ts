@@ -14,7 +14,7 @@ import { decodeClaim, type ShutdownNote } from '../../codec/files/node-file.ts'
 import { readJsonBytes } from '../../shared/bucket/bucket-reads.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 
-/** By shard: no acknowledged write has a later sequence. Infinity if the claims do not show that. */
+/** By shard: no acknowledged write has a later sequence. Infinity if that is unknown. */
 export async function finalSequences(
   io: IoRunner,
   { clusterId, shards }: ClusterFile,
