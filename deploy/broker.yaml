@@ -17,7 +17,7 @@ partitions: 3
 metastore:
   # The same on all brokers. Only a restored cluster needs one: a new one, from uuidgen.
   # clusterId: 00000000-0000-4000-8000-000000000000
-  # Choose this before the first start: it cannot be changed later. A broker leads whole shards,
+  # Choose this before the first start: raising it needs downtime. A broker leads whole shards,
   # so with the default of 3 a fourth broker leads nothing. See docs/run/sizing.md.
   # shards: 3
   dataDir: /var/lib/waymark/broker

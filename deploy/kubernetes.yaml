@@ -11,7 +11,7 @@ data:
   waymark.yaml: |
     dataDir: /var/lib/waymark/data
     objectStore: s3://my-bucket/waymark
-    # Choose this before the first start: it cannot be changed later. A node leads whole shards,
+    # Choose this before the first start: raising it needs downtime. A node leads whole shards,
     # so with the default of 8 a ninth pod leads nothing. See docs/run/sizing.md.
     # shards: 8
     # The default follows the cores of the machine, not those of the pod.
