@@ -120,4 +120,11 @@ export const SHARED_OBJECT_MUTANTS: readonly Mutant[] = [
     replacement: 'false && {',
     test: [RELATIVES, 'a restore carries a split on'],
   },
+  {
+    rule: 'after a load, tables do not show that an object is unused',
+    file: 'src/workers/io/garbage/collect-retired.ts',
+    find: 'hasLoad ||',
+    replacement: '',
+    test: [RELATIVES, 'the retirement of a loaded copy'],
+  },
 ]

@@ -97,6 +97,26 @@ test("a descendant's unflushed row keeps an object that the collecting cluster n
   assert.deepEqual(await site.objectIds(), [])
 })
 
+test("the retirement of a loaded copy keeps its source's unflushed ordinary objects", async t => {
+  const site = await Site.of(t)
+  const plain = { sharedObjects: false }
+  const add = async (store: Metastore): Promise<string> =>
+    await share(store, [0], await store.newObjectId(partitionIn(store, 0)))
+  const first = await site.open('source', plain)
+  const third = await site.restore('third', first, plain)
+  const id = await add(first)
+  await first.close({ abrupt: true })
+  await load(site.optionsOf('loaded'), await dump(site.optionsOf('source')))
+  const loaded = await site.open('loaded', plain)
+  await add(loaded)
+  await loaded.flush()
+  await site.retire(loaded, 'source')
+  await third.collectGarbage()
+  await site.retire(third, 'source')
+  await (await site.open('source', plain)).collectGarbage()
+  assert.deepEqual(await site.objectIds(), [id])
+})
+
 test('a restore carries a split on, and its copy stops no older garbage', async t => {
   const site = await Site.of(t)
   const source = await site.open('source', { shards: 1 })

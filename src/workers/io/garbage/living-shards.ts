@@ -11,6 +11,7 @@ import { addTables, readManifests } from './surroundings.ts'
 
 export interface Living {
   readonly shards: ReadonlySet<string>
+  readonly origins: OriginFile[]
   /** Keys of the tables of all their manifests, also of those that a checkpoint keeps. */
   readonly namedTables: Set<string>
   /** The rows of the collecting cluster, and of all others. */
@@ -33,10 +34,17 @@ export async function readLiving(
   ownShards: readonly string[],
 ): Promise<Living | undefined> {
   const noRows = (): LivingRows => ({ tables: [], objectIds: new Set() })
-  const living: Living = { shards, namedTables: new Set(), own: noRows(), foreign: noRows() }
+  const living: Living = {
+    shards,
+    origins: [],
+    namedTables: new Set(),
+    own: noRows(),
+    foreign: noRows(),
+  }
   for (const shard of shards) {
     const rows = ownShards.includes(shard) ? living.own : living.foreign
     const origin = await readOrigin(bucket, shard)
+    living.origins.push(origin)
     const shared = retired.reduce(
       (most, other) => Math.max(most, sharedHistory(origin, other.origin) ?? 0),
       0,
@@ -54,6 +62,22 @@ export async function readLiving(
     if (!(await readTails(bucket, shard, flushed, shared, rows.objectIds))) return undefined
   }
   return living
+}
+
+/**
+ * Whether a load lies between a living cluster and a retired one. Their origins then name no common
+ * write, although the dump may have had rows that the living cluster has not flushed yet.
+ * @param shards of the living cluster
+ */
+export function isRelatedByLoad(
+  living: Living,
+  shards: readonly string[],
+  retired: readonly { origin: OriginFile }[],
+): boolean {
+  const sequences = living.origins
+    .filter(({ shard }) => shards.includes(shard))
+    .flatMap(own => retired.flatMap(({ origin }) => sharedHistory(own, origin) ?? []))
+  return sequences.length > 0 && sequences.every(sequence => sequence === 0)
 }
 
 /** @returns whether the tail reaches `upTo` */
