@@ -11,7 +11,7 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a closing node ships its tails',
     file: 'src/main/node/engine.ts',
-    find: 'finalUpload.run(uploadMs, this.dataFormat.firstLook, leave)',
+    find: 'finalUpload.run(uploadMs, otherWork, leave)',
     replacement: 'finalUpload.stop()',
     test: [ALONE, 'close() ships all acknowledged writes'],
   },
