@@ -71,17 +71,25 @@ export class Sequences {
     if (this.#gaps.size > 0) this.#gaps.delete(`${keyOf(tp)} ${producerId}`)
   }
 
-  /** @returns the base offset of the batch, if the log has it @throws KafkaError */
-  async resolve(tp: TopicPartition, batch: RecordBatch, arrival: number): Promise<number> {
+  /**
+   * @param read gives the refused batch, which only a search needs
+   * @returns the base offset of the batch, if the log has it
+   * @throws KafkaError
+   */
+  async resolve(
+    tp: TopicPartition,
+    producer: BatchProducer,
+    arrival: number,
+    read: () => Promise<RecordBatch>,
+  ): Promise<number> {
     const { store } = this.#parts
-    const producer = producerOf(batch)
     const { id, epoch, sequence } = producer
     const subject = `the sequence ${sequence} of producer ${id}`
     let code: KafkaError['code'] = ERROR.NOT_ENOUGH_REPLICAS
     try {
       const known = await store.getProducer(tp, id)
       const isBehind = known?.epoch === epoch && isBefore(sequence, known.nextSequence)
-      const baseOffset = isBehind ? await this.#search(tp, batch) : undefined
+      const baseOffset = isBehind ? await this.#search(tp, await read()) : undefined
       if (baseOffset !== undefined) {
         this.forget(tp, id)
         return baseOffset

@@ -3,8 +3,8 @@ import type { AnyId } from 'waymark'
 
 export interface LeaderlessLogOptions {
   /**
-   * How long batches gather before their upload. Each interval costs a PUT for each shard that has
-   * got a batch. Default 250.
+   * How long batches gather before their upload. An interval with batches costs one PUT if the store
+   * has `sharedObjects`, and otherwise one for each of their shards. Default 250.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */
@@ -25,8 +25,8 @@ export interface LeaderlessLogOptions {
   cacheBytesMax?: number
   /**
    * Acknowledges a batch only when its commit is in the bucket too, so that a restore has every
-   * acknowledged record at its offset. That takes a second upload, which concurrent commits share.
-   * Consumers may get a record before then. Default false.
+   * acknowledged record at its offset. That takes a second upload for each shard, which its
+   * concurrent commits share. Consumers may get a record before then. Default false.
    */
   awaitTail?: boolean
 }

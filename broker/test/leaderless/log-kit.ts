@@ -130,3 +130,19 @@ export async function delivered(
   })
   return Number(outcome)
 }
+
+/** Delays the appends of one shard until the end of the scope. They keep their order. */
+export function holdAppends(store: Metastore, shard: number): Disposable {
+  const append = store.append.bind(store)
+  const held: (() => void)[] = []
+  store.append = (request, options) =>
+    store.shardOf(request.batches[0].topicPartition) === shard
+      ? new Promise(resolve => held.push(() => resolve(append(request, options))))
+      : append(request, options)
+  return {
+    [Symbol.dispose]() {
+      store.append = append
+      for (const go of held) go()
+    },
+  }
+}

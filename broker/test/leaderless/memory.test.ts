@@ -9,7 +9,16 @@ import { after, before, test } from 'node:test'
 import { expectGrowthAtMost, heldMib } from '../../../test/support/held-memory.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { until } from '../../../test/support/until.ts'
-import { atSequence, type LogKit, newTopic, openKit, outcomeOf, sized } from './log-kit.ts'
+import {
+  atSequence,
+  holdAppends,
+  type LogKit,
+  newTopic,
+  oneOfEachShard,
+  openKit,
+  outcomeOf,
+  sized,
+} from './log-kit.ts'
 
 const MIB = 2 ** 20
 const LIMITS = { bufferBytesMax: 16 * MIB, cacheBytesMax: 8 * MIB, objectBytesMax: MIB }
@@ -115,4 +124,28 @@ test('more batches than one write takes are stored, and more extents are merged'
   }
   const { rewrittenExtents, errors } = await log.maintain([{ topicId: topic[0].topicId }])
   assert.deepEqual([rewrittenExtents, errors], [24_000, []])
+})
+
+test("a stuck shard keeps none of the other shards' bytes of its shared objects", async () => {
+  const objectStore = `file:${directory}/shared`
+  await using own = await openKit({
+    objectStore,
+    memtableBytesMax: MIB,
+    shards: 2,
+    sharedObjects: true,
+  })
+  await using log = own.newLog(LIMITS)
+  const [stuck, other] = oneOfEachShard(own.store)
+  await own.store.newSharedObjectId([stuck, other])
+  const idle = await heldMib()
+  const [large, waiting] = [sized('a', 1_000_000), [] as Promise<unknown>[]]
+  {
+    using _ = holdAppends(own.store, 0)
+    for (let i = 0; i < 100; i++) {
+      waiting.push(outcomeOf(log.produce(stuck, atSequence(i, 'a'))))
+      assert.equal(await outcomeOf(log.produce(other, large)), i)
+    }
+    await expectGrowthAtMost(16, idle)
+  }
+  assert.deepEqual(await Promise.all(waiting), [...waiting.keys()])
 })

@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts'
 const PRODUCE = 'broker/test/leaderless/produce.test.ts'
 const FETCH = 'broker/test/leaderless/fetch.test.ts'
 const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
+const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
 const STORES = 'broker/test/leaderless/stores.test.ts'
 
 export const LEADERLESS_MUTANTS: readonly Mutant[] = [
@@ -30,15 +31,15 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'commits keep the order of the calls',
-    file: 'broker/src/leaderless/uploader.ts',
+    file: 'broker/src/leaderless/committer.ts',
     find: '    await before\n',
     replacement: '',
     test: [PRODUCE, 'full objects are uploaded at once'],
   },
   {
     rule: 'a failed upload reopens a gap',
-    file: 'broker/src/leaderless/uploader.ts',
-    find: 'this.#sequences.forget(entry.route, entry.batch.producerId)\n        entry.fail(failure)',
+    file: 'broker/src/leaderless/committer.ts',
+    find: 'this.#sequences.forget(entry.route, entry.producerId)\n        entry.fail(failure)',
     replacement: 'entry.fail(failure)',
     test: [PRODUCE, 'the missing batch fails'],
   },
@@ -94,13 +95,13 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a search that has failed proves nothing',
     file: 'broker/src/leaderless/sequences.ts',
-    find: 'await this.#search(tp, batch)',
-    replacement: 'await this.#search(tp, batch).catch(() => undefined)',
+    find: 'await this.#search(tp, await read())',
+    replacement: 'await this.#search(tp, await read()).catch(() => undefined)',
     test: [PRODUCE, 'may be in the log'],
   },
   {
     rule: 'awaitTail waits for the bucket',
-    file: 'broker/src/leaderless/uploader.ts',
+    file: 'broker/src/leaderless/committer.ts',
     find: 'if (options.awaitTail)',
     replacement: 'if (false)',
     test: [STORES, 'a restore has every acknowledged record'],
@@ -181,5 +182,33 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
     find: 'unreadCount === 0',
     replacement: 'true',
     test: [MAINTAIN, 'damaged bytes are not copied'],
+  },
+  {
+    rule: 'a refused batch is verified when it is read back',
+    file: 'broker/src/leaderless/committer.ts',
+    find: '!isIntact(bytes)',
+    replacement: 'false',
+    test: [PRODUCE, 'has left the cache'],
+  },
+  {
+    rule: 'a late shared id holds up no healthy shard',
+    file: 'broker/src/leaderless/uploader.ts',
+    find: 'routes, { timeoutMs }',
+    replacement: 'routes',
+    test: [SHARED, 'a silent shard'],
+  },
+  {
+    rule: 'bytes of other shards count as used',
+    file: 'broker/src/leaderless/sparse-objects.ts',
+    find: 'this.#parts.store.isSharedObject(objectId)',
+    replacement: 'false',
+    test: [SHARED, 'large extents stay'],
+  },
+  {
+    rule: 'bytes that a slow shard may still commit count as used',
+    file: 'broker/src/leaderless/sparse-objects.ts',
+    find: 'usedBytes + awaitedBytes',
+    replacement: 'usedBytes',
+    test: [SHARED, 'has until the next round'],
   },
 ]

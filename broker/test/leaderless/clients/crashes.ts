@@ -50,7 +50,7 @@ class Brokers implements AsyncDisposable {
     const options = {
       dataDir: join(this.#directory, `node-${nodeId}`),
       objectStore: `file:${join(this.#directory, 'bucket')}`,
-      ...{ clusterId: this.#clusterId, shards: 3, workers: 1 },
+      ...{ clusterId: this.#clusterId, shards: 3, workers: 1, sharedObjects: true },
       cluster: { nodeId, listen: { host: HOST, port: members[nodeId - 1].port }, members },
     }
     const own = brokers[nodeId - 1]

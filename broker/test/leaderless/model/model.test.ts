@@ -2,7 +2,8 @@
  * Goal: pipelining producers that move between leaderless brokers have each record in the log once
  * and in order, and get no error that would stop a real client.
  * Method: models of Java and librdkafka on three nodes. A seed draws moves, lost connections, failed
- * uploads, commits in doubt, gaps, expiry and failovers. It does not decide the timing.
+ * uploads, commits in doubt, gaps, expiry, failovers and the option sharedObjects. It does not
+ * decide the timing.
  * @slow
  */
 import { test } from 'node:test'
@@ -10,18 +11,20 @@ import { clock } from '../../../../src/shared/clock.ts'
 import { TestCluster } from '../../../../test/store/cluster/test-cluster.ts'
 import { Dice } from '../../../../test/support/dice.ts'
 import { runSeeds, seedCount } from '../../../../test/support/seeds.ts'
+import { until } from '../../../../test/support/until.ts'
 import { HOUR_MS, shiftWorkerClocks } from '../../../../test/support/worker-clocks.ts'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { type History, withHistory } from '../rig/history.ts'
-import { Brokers } from './brokers.ts'
+import { BROKERS, Brokers } from './brokers.ts'
 import { Run } from './run.ts'
 
 const PHASES = 3
 const workerClock = shiftWorkerClocks()
 clock.wallMs = workerClock.now
 
-async function runSeed(cluster: TestCluster, seed: number, history: History) {
+async function runSeed(clusters: TestCluster[], seed: number, history: History) {
   const dice = new Dice(seed)
+  const cluster = dice.pick(clusters)
   await using brokers = new Brokers(cluster, dice.fork(), history.note)
   const run = new Run(brokers, dice, history.note)
   const failoverPhase = dice.below(PHASES)
@@ -34,6 +37,7 @@ async function runSeed(cluster: TestCluster, seed: number, history: History) {
   }
   await run.check(cluster.node(1))
   return {
+    sharedUploads: history.count({ isShared: true }),
     failedUploads: history.count({ name: 'failed upload' }),
     commitsInDoubt: history.count({ name: 'in doubt and committed' }),
     duplicates: history.count({ status: 'duplicate' }),
@@ -58,16 +62,18 @@ function countLateRetries({ events }: History): number {
 }
 
 test('each record is in the log once and in order, and no producer stops', async t => {
-  await using cluster = await TestCluster.start(3, { producerTtlMs: HOUR_MS })
+  await using plain = await TestCluster.start(3, { producerTtlMs: HOUR_MS })
+  await using sharing = await TestCluster.start(3, { producerTtlMs: HOUR_MS, sharedObjects: true })
+  await until('objects are shared', () => BROKERS.every(id => sharing.node(id).sharesObjects))
   await runSeeds({
     count: seedCount('WAYMARK_LEADERLESS_SEEDS', 15),
     least: {
       ...{ failedUploads: 2, commitsInDoubt: 2, duplicates: 5, lateRetries: 2 },
-      ...{ finalGaps: 0.3, expiries: 0.3, resumed: 2, failovers: 0.2 },
+      ...{ finalGaps: 0.3, expiries: 0.3, resumed: 2, failovers: 0.2, sharedUploads: 1 },
     },
     async run(seed) {
       t.diagnostic(`seed ${seed}`)
-      const counts = await withHistory(history => runSeed(cluster, seed, history))
+      const counts = await withHistory(history => runSeed([plain, sharing], seed, history))
       t.diagnostic(JSON.stringify(counts))
       return counts
     },

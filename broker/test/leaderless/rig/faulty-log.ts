@@ -48,13 +48,14 @@ function faultyStore(store: Metastore, faultOf: FaultOf, note: Note): Metastore 
       faults.set(objectId, faultOf(Buffer.concat([data].flat())))
       await faults.get(objectId)?.beforeUpload?.()
       await store.objects.put(objectId, data, options)
-      note({ type: 'upload' })
+      note({ type: 'upload', isShared: store.isSharedObject(objectId) })
     },
   })
   return overridden(store, {
     objects,
     async append(request, options) {
       const fault = faults.get(request.objectId)
+      // Of a shared object's commits, only the first meets the fault.
       faults.delete(request.objectId)
       await fault?.beforeCommit?.()
       const results = await store.append(request, options)
