@@ -22,8 +22,9 @@ process.on('disconnect', () => process.exit())
 const store = await Metastore.open({
   dataDir: join(directory, `broker-${nodeId}`),
   objectStore: `file:${join(directory, 'bucket')}`,
-  // A broker uploads one object for each shard in each interval.
-  shards: 1,
+  shards: 3,
+  // A broker then uploads one object in each interval, and not one for each shard.
+  sharedObjects: true,
   cluster: { nodeId, listen: { host, port: members[nodeId - 1].port }, members },
 })
 const log = new LeaderlessLog(store, { uploadIntervalMs: 20 })
