@@ -3,8 +3,8 @@ import type { AnyId } from 'waymark'
 
 export interface LeaderlessLogOptions {
   /**
-   * How long batches gather before their upload. An interval with batches costs one PUT if the store
-   * has `sharedObjects`, and otherwise one for each of their shards. Default 250.
+   * How long batches gather before their upload. An interval with batches costs one PUT if the
+   * store has `sharedObjects`, and otherwise one for each of their shards. Default 250.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */
