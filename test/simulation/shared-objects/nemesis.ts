@@ -5,9 +5,9 @@ import type { Site } from '../chains/site.ts'
 import { NO_CUT } from '../nodes/tcp.ts'
 
 /** Some silences outlast the timeout of a question. */
-const SILENCES_MS = [2000, 12_000]
+const SILENCES_MS = [2000, 12_000, 12_000]
 /** A call must come to its end between two faults. */
-const RESPITE_MS = 4000
+const RESPITE_MS = { crash: 4000, silence: 10_000 }
 
 export class Nemesis {
   readonly counts = {
@@ -24,7 +24,7 @@ export class Nemesis {
 
   constructor(site: Site) {
     this.#site = site
-    this.percent = site.dice.pick([0, 15, 40])
+    this.percent = site.dice.pick(site.settings.nodes > 1 ? [30, 70] : [0, 15, 40])
   }
 
   /** Watches the product's questions during the story, and changes no answer. */
@@ -51,7 +51,7 @@ export class Nemesis {
     ]
     trace(() => `-- node ${id} is ${isCut ? 'cut off' : 'paused'} for ${forMs} ms`)
     this.counts.silences++
-    this.#calmUntilMs = queue.nowMs + forMs + RESPITE_MS
+    this.#calmUntilMs = queue.nowMs + forMs + RESPITE_MS.silence
     if (isCut) tcp.cut = (from, to) => from === id || to === id
     else host.pause()
     queue.after(forMs, () => {
@@ -83,7 +83,7 @@ export class Nemesis {
       this.silence(hasPeers ? machines[dice.below(settings.nodes)] : collector)
       return false
     }
-    this.#calmUntilMs = queue.nowMs + RESPITE_MS
+    this.#calmUntilMs = queue.nowMs + RESPITE_MS.crash
     const kind = dice.pick(['power', 'process'] as const)
     if (effects === 0) collector.host.die(kind, 'at a question')
     else collector.host.dieAfter(effects, kind)
