@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts'
 const IDS = 'test/main/api/shared-ids.test.ts'
 const GARBAGE = 'test/store/shared-objects/garbage.test.ts'
 const CLUSTER = 'test/store/shared-objects/cluster.test.ts'
+const SIMULATION = 'test/simulation/shared-objects/shared-objects.test.ts'
 const RELATIVES = 'test/store/shared-objects/relatives.test.ts'
 
 export const SHARED_OBJECT_MUTANTS: readonly Mutant[] = [
@@ -126,5 +127,19 @@ export const SHARED_OBJECT_MUTANTS: readonly Mutant[] = [
     find: 'hasLoad ||',
     replacement: '',
     test: [RELATIVES, 'the retirement of a loaded copy'],
+  },
+  {
+    rule: 'the simulation of shared objects notices a loss',
+    file: 'src/main/storage/garbage-collector.ts',
+    find: 'hasElder || scan',
+    replacement: 'scan',
+    test: [SIMULATION, 'shared objects stay while needed'],
+  },
+  {
+    rule: 'the simulation of shared objects notices a leak',
+    file: 'src/main/storage/garbage-collector.ts',
+    find: 'const held = objects.filter(({ objectId }) => !unheld.has(objectId))',
+    replacement: 'const held = objects',
+    test: [SIMULATION, 'shared objects stay while needed'],
   },
 ]
