@@ -75,7 +75,9 @@ test('the write and its response have their golden bytes', () => {
     { ...batch, topicPartition: two, position: 20, producer: { id: 7, epoch: 0, sequence: 9 } },
   ]
   const request = { objectId: ID, sizeBytes: 40, footerPosition: 30, batches }
-  const { bytes, read } = encodeAppend(new Router(1), request, { producerTtlMs: 5, resultTtlMs: 6 })
+  const encoded = encodeAppend(new Router(1), request, { producerTtlMs: 5, resultTtlMs: 6 })
+  assert.ok(!(encoded instanceof Map))
+  const { bytes, read } = encoded
   const ofTwo = `${TP_HEX} 02 03c801000a000000 03c801140a010709`
   expectHex(bytes, `00 0d 05 06 ${ID_HEX} 1e 28 02 ${ofTwo} ${ID_HEX}00000003 01 03c8010a0a000000`)
   const statusesOf = (hex: string) =>
