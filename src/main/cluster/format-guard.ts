@@ -5,9 +5,8 @@
  * claim allows. The format that the member knows is not enough: another member may have raised it a
  * moment ago, and have replicated new rows to this one.
  */
-import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { MetastoreError } from '../../codec/errors.ts'
 import type { IncomingRequest } from '../net/context.ts'
-import type { ClusterContext } from './context.ts'
 import { MEMBER_REQUEST } from './member-requests.ts'
 import type { Members } from './members.ts'
 
@@ -32,14 +31,4 @@ export function expectReadable({ context, lists }: Members, { peer, kind }: Inco
   const message = `${cause}, and node ${peer} reads at most ${supported}: upgrade it${remedy}`
   const details = { format: 'data format', found, supported }
   throw new MetastoreError('NEWER_FORMAT', message, { details })
-}
-
-/** @throws INVALID_REQUEST for an older node that has been running since before the format rose */
-export function expectFitMember({ dataFormat, transport }: ClusterContext, nodeId: number): void {
-  const supported = transport.callers?.get(nodeId)?.dataFormatMax
-  if (dataFormat === undefined || supported === undefined || supported >= dataFormat.current) return
-  throw invalidRequest(
-    `node ${nodeId} cannot become a member: the cluster has data format ${dataFormat.current}, ` +
-      `and the node reads at most ${supported}. Upgrade it`,
-  )
 }
