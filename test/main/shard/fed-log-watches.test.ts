@@ -44,7 +44,11 @@ function rigOf(t: TestContext) {
       async poll(update) {
         counts.polls++
         await travel()
-        return await feed.poll(update).finally(travel)
+        try {
+          return await feed.poll(update)
+        } finally {
+          await travel()
+        }
       },
       close: () => void line.push(() => feed.close()),
     }
