@@ -1,5 +1,5 @@
 /**
- * Goal: each way to install in docs/getting-started.md works, outside the checkout.
+ * Goal: each way to install in the manual works, outside the checkout.
  * Method: commits a copy of this checkout, installs from it with npm and pnpm, and runs the programs
  * of the READMEs and both commands. The projects have no lock file, so they get what the registry
  * has today. That takes minutes, so `npm test` leaves it out: `npm run dev -- test:install`.

@@ -7,7 +7,7 @@
  *  2. One failed read is tried again in each RETRY_MS. If it works, so may all: their notes end.
  *  3. A note ends after NOTED_MS_MAX, since consumers may have gone past a damaged object.
  *
- * A note is empty, or a version (u8 1) and 2048 bits: docs/inside/formats.md. Partitions that share
+ * A note is empty, or a version (u8 1) and 2048 bits: docs/inside/broker.md. Partitions that share
  * a bit with a failed one stay with their leader too.
  */
 import { type Metastore, MetastoreError } from 'waymark'

@@ -1,6 +1,6 @@
 /**
  * The rows of consumer groups, and where they are. All rows of a group are of one kind in one
- * partition, so that one batch can write any of them. docs/inside/formats.md has the formats.
+ * partition, so that one batch can write any of them. docs/inside/broker.md has the formats.
  *
  *   key                                                       value
  *   group/{group id}                                          FORMAT | the group

@@ -1,4 +1,4 @@
-/** The object of each API. docs/inside/architecture.md says how to add one. */
+/** The object of each API. docs/inside/broker.md says how to add one. */
 
 import type { ApiName } from '../protocol/apis.ts'
 import * as acls from './acls.ts'

@@ -1,5 +1,5 @@
 /**
- * The rows of transactions, and where they are. docs/inside/formats.md has the formats.
+ * The rows of transactions, and where they are. docs/inside/broker.md has the formats.
  *
  *   place             kind           key                      value
  *   the registry      topics         used/transactions        since when any id has had a row

@@ -1,5 +1,5 @@
 /**
- * The rows in which rules note how far they have got (docs/inside/formats.md): a version byte, then
+ * The rows in which rules note how far they have got (docs/inside/broker.md): a version byte, then
  * JSON. A mark only saves work. One that is missing or cannot be used makes its rule begin at the
  * start.
  */

@@ -1,5 +1,5 @@
 /**
- * The objects that upkeep writes (docs/inside/formats.md). They have the format of all others, with
+ * The objects that upkeep writes (docs/inside/broker.md). They have the format of all others, with
  * a mark between their batches and their footer:
  *
  *   batches | "WMU", 1 | footer

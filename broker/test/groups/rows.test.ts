@@ -19,7 +19,7 @@ import { checkRow } from '../golden-rows.ts'
 const TOPIC_ID = '00112233-4455-6677-8899-aabbccddeeff'
 const NO_TAGS = { consumer: undefined, emptySince: undefined }
 
-test('the rows have the bytes that docs/inside/formats.md describes', () => {
+test('the rows have the bytes that docs/inside/broker.md describes', () => {
   const offset = { offset: 2 ** 40, leaderEpoch: -1, metadata: 'm', time: 1_700_000_000_000 }
   checkRow(
     offsetRow,

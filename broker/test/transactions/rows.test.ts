@@ -1,4 +1,4 @@
-/** Goal: the rows of transactions keep the bytes that docs/inside/formats.md describes. */
+/** Goal: the rows of transactions keep the bytes that docs/inside/broker.md describes. */
 import { test } from 'node:test'
 import { holdRow } from '../../src/groups/rows.ts'
 import { dueRow, noticeRow, transactionRow, USED } from '../../src/transactions/rows.ts'

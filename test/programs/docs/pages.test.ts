@@ -88,10 +88,10 @@ for (const [page, snippets] of pages) {
   })
 }
 
-test('waymark serve takes the config file in docs/run/commands.md', async () => {
+test('waymark serve takes the config file in docs/run/cluster.md', async () => {
   const directory = await temporaryDirectory()
   try {
-    const page = pages.get('docs/run/commands.md')
+    const page = pages.get('docs/run/cluster.md')
     const config = page?.find(({ language }) => language === 'yaml')
     assert.ok(config)
     const file = join(directory, 'waymark.yaml')

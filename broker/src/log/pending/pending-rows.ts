@@ -1,5 +1,5 @@
 /**
- * The rows of a log-acknowledged partition (docs/inside/formats.md): its batches that no extent has
+ * The rows of a log-acknowledged partition (docs/inside/broker.md): its batches that no extent has
  * yet.
  *
  *   key                                  value

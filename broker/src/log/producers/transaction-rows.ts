@@ -1,5 +1,5 @@
 /**
- * The rows that tell a partition's readers about transactions (docs/inside/formats.md). They are a
+ * The rows that tell a partition's readers about transactions (docs/inside/broker.md). They are a
  * function of the partition's batches, and are written together with its extents.
  *
  *   key                           value

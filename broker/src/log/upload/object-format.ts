@@ -1,5 +1,5 @@
 /**
- * The objects that the broker puts into the bucket (docs/inside/formats.md): the record batches of
+ * The objects that the broker puts into the bucket (docs/inside/broker.md): the record batches of
  * one shard, grouped by partition, then a footer that says which offsets they are. Batches carry
  * their true offsets, so every object describes itself.
  *

@@ -1,5 +1,5 @@
 /**
- * An ACL: its row in the registry (docs/inside/formats.md), its checks, and the filters that find
+ * An ACL: its row in the registry (docs/inside/broker.md), its checks, and the filters that find
  * it.
  */
 import { createHash } from 'node:crypto'
