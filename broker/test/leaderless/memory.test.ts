@@ -52,7 +52,11 @@ test('ten times the load that the bucket takes stays within the limits, and clos
   const log = kit.newLog(LIMITS)
   const [tp] = newTopic()
   const uploads: (() => void)[] = []
-  const gate = around('put', () => new Promise<void>(go => uploads.push(go)))
+  // Commits keep the order of the objects, so the gate must release the oldest one. Ids may come in
+  // another order when the store lets the event loop turn.
+  const ids = await kit.store.preregisterObjects(tp, 200)
+  t.mock.method(kit.store, 'newObjectId', async () => ids.shift())
+  using gate = around('put', () => new Promise<void>(go => uploads.push(go)))
   let stored = 0
   for (let round = 0; round < 30; round++) {
     for (let i = 0; i < 160; i++) {

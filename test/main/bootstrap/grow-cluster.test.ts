@@ -128,7 +128,8 @@ async function blocking(name: string): Promise<() => unknown> {
 
 /** Node 1 cannot listen. */
 async function takingPort(): Promise<() => unknown> {
-  const server = createServer().listen(members[0].port, host)
+  // The node looks for its original here, and a socket that is not read never ends.
+  const server = createServer(socket => socket.resume()).listen(members[0].port, host)
   await once(server, 'listening')
   return () => once(server.close(), 'close')
 }

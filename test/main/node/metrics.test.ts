@@ -159,7 +159,7 @@ test('every public call is counted', async () => {
     // As a watch, it waits for other calls: its time would say nothing about the store.
     'waitForSequence',
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
-    ...['records.put', 'records.delete', 'route'],
+    ...['records.put', 'records.delete', 'route', 'isSharedObject'],
     // Only waymark/level calls it, whose store has no metrics.
     'records.pageInMemory',
   ])
