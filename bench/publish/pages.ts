@@ -1,6 +1,7 @@
 /** Writes the figures into the pages, each block between the markers that have its name. */
 import { APPEND_BLOCKS } from './append-blocks.ts'
 import { BROKER_BLOCKS } from './broker-blocks.ts'
+import { LEADERLESS_BLOCKS } from './leaderless-blocks.ts'
 import type { Blocks } from './markdown.ts'
 import { NETWORK_BLOCKS } from './network-blocks.ts'
 import type { AllResults } from './results.ts'
@@ -11,6 +12,7 @@ const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
 
 export const BLOCKS: Blocks = {
   ...APPEND_BLOCKS,
+  ...LEADERLESS_BLOCKS,
   ...STORE_BLOCKS,
   ...BROKER_BLOCKS,
   ...NETWORK_BLOCKS,

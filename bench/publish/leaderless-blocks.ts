@@ -1,0 +1,29 @@
+/** The figures of the suite `leaderless`. */
+import { GETS, LEADERLESS, OWN, PUTS, SHAPES } from '../../broker/bench/leaderless/names.ts'
+import { type Blocks, command, rough, table } from './markdown.ts'
+import { cpuRatio } from './ratios.ts'
+import { cpuUs, detailOf, type Kept } from './results.ts'
+
+const LOADS = { produce: 'produce', follow: 'produce and consume', backlog: 'consume a backlog' }
+
+export const LEADERLESS_BLOCKS: Blocks = {
+  'leaderless log'({ leaderless }) {
+    const rows = Object.entries(LOADS).flatMap(([workload, load]) =>
+      SHAPES.map(({ partitions }) => {
+        const shape = `, ${partitions} partitions`
+        const [log, own] = [LEADERLESS, OWN].map(of => leaderless.of(workload, `${shape}, ${of}`))
+        const both = (read: (figure: Kept) => number): string =>
+          `${rough(read(log))} / ${rough(read(own))}`
+        return [
+          load + shape,
+          both(({ median }) => median),
+          both(figure => cpuUs(figure) / 1000),
+          cpuRatio(log, own),
+          ...[PUTS, GETS].map(name => both(figure => detailOf(figure, name))),
+        ]
+      }),
+    )
+    const head = [`\`${LEADERLESS}\` / ${OWN}`, 'MB/s', 'ms of CPU time for a MB', 'CPU ratio']
+    return [command(leaderless), table([...head, PUTS, GETS], rows)].join('\n\n')
+  },
+}
