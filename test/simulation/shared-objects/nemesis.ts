@@ -8,6 +8,8 @@ import { NO_CUT } from '../nodes/tcp.ts'
 const SILENCES_MS = [2000, 12_000, 12_000]
 /** A call must come to its end between two faults. */
 const RESPITE_MS = { crash: 4000, silence: 10_000 }
+/** A collection of many shards takes longer than a respite, and could fail at every attempt. */
+const FAULTY_MS_MAX = 25_000
 
 export class Nemesis {
   readonly counts = {
@@ -21,6 +23,7 @@ export class Nemesis {
   percent: number
   readonly #site: Site
   #calmUntilMs = 0
+  #calmFromMs = Number.POSITIVE_INFINITY
 
   constructor(site: Site) {
     this.#site = site
@@ -39,6 +42,13 @@ export class Nemesis {
     } finally {
       ObjectHolds.prototype.unheld = unheld
     }
+  }
+
+  /** Runs a long call, which meets new faults only at first. */
+  async lettingEnd(call: () => Promise<unknown>): Promise<void> {
+    this.#calmFromMs = this.#site.queue.nowMs + FAULTY_MS_MAX
+    await call()
+    this.#calmFromMs = Number.POSITIVE_INFINITY
   }
 
   /** Pauses a node, or cuts it off from the other nodes. */
@@ -76,6 +86,7 @@ export class Nemesis {
   #mayStrike(effects: number): boolean {
     const { dice, queue, machines, settings } = this.#site
     if (queue.nowMs < this.#calmUntilMs || !dice.chance(this.percent)) return false
+    if (queue.nowMs >= this.#calmFromMs) return false
     const collector = this.#site.running() as Machine
     // Only the first cluster has several nodes.
     const hasPeers = settings.nodes > 1 && collector.id <= settings.nodes

@@ -12,7 +12,7 @@ import { simulateSharing } from './simulation.ts'
 test('shared objects stay while needed, through crashes, restores, splits and retirements', () =>
   runSeeds({
     count: seedCount('WAYMARK_SHARING_SEEDS', 50),
-    failedBefore: [14],
+    failedBefore: [14, 417194944],
     least: {
       ...{
         shared: 4,

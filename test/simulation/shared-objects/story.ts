@@ -156,7 +156,9 @@ export class Story {
     const { active } = this.#family
     await this.#site.pass(PAST_DELAY_MS)
     for (const cluster of new Set([...this.#dice.some(active), ...active])) {
-      await cluster.call('collectGarbage()', store => store.collectGarbage())
+      await this.#nemesis.lettingEnd(() =>
+        cluster.call('collectGarbage()', store => store.collectGarbage()),
+      )
     }
   }
 
