@@ -17,9 +17,9 @@ function run([command, ...args]: string[]): void {
 
 const names = process.argv.slice(2)
 if (names.length === 0 || !names.every(name => Object.hasOwn(PARTS, name))) {
-  console.error('npm run dev -- test:release PART...\n\n  PART      run it after a change to')
+  console.error('npm run dev -- test:release PART...\n\n  PART        run it after a change to')
   for (const [name, { subject }] of Object.entries(PARTS)) {
-    console.error(`  ${name.padEnd(10)}${subject}`)
+    console.error(`  ${name.padEnd(12)}${subject}`)
   }
   process.exit(2)
 }
