@@ -6,18 +6,12 @@ import type { Arena } from './arena.ts'
 import type { BlockSummaries } from './block-summaries.ts'
 import type { KeyTable } from './key-table.ts'
 import { DIRECTORY, LANES_ROWS_MIN, LIST, LIST_WORDS, WORD, wordsFor } from './memtable-layout.ts'
-import { NODE, nodeWords, type RowNodes, SearchKey, touchNode } from './row-nodes.ts'
+import { nodeWords, type RowNodes, SearchKey } from './row-nodes.ts'
 import { RowSource } from './row-source.ts'
-import { RowWindow } from './row-window.ts'
 import { GROWTH_WORDS_MAX, type SkipList } from './skip-list.ts'
 
 /** Every snapshot sees all prefixes, so searches of the directory ignore their sequence. */
 const PREFIX_SEQUENCE = 1
-
-/** Scratch; inserts never nest. */
-const window = new RowWindow()
-/** Never read. Writing here keeps the compiler from dropping the loads of #loadEnds(). */
-const touched = new Int32Array(1)
 
 /** The parts and searches of a Memtable that its writer uses. */
 interface WrittenMemtable {
@@ -91,67 +85,23 @@ export class MemtableWriter {
    * @returns false when the arena is full; some of the rows may be inserted then
    */
   insertBatch(batch: RowBatchReader, after: number): boolean {
-    const source = this.#source.show(batch.bytes)
+    const { view, start } = this.#source.show(batch.bytes)
     try {
-      for (let hasMore = true; hasMore; ) {
-        hasMore = window.read(batch, after, source)
-        this.#findLists()
-        this.#loadEnds()
-        if (!this.#insertWindow()) return false
+      while (batch.next()) {
+        const { keyStart, keyLength, sequence, isDelete, valueStart, valueLength } = batch
+        if (sequence <= after) continue
+        const keyAt = start + keyStart
+        const valueAt = start + valueStart
+        const prefixLength = directoryPrefixBytes(batch.bytes, keyStart, keyLength)
+        const list = this.#findOrAddList(this.#prefix.setFrom(view, keyAt, prefixLength))
+        this.#key.setFrom(view, keyAt + prefixLength, keyLength - prefixLength)
+        if (!this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength))
+          return false
       }
       return true
     } finally {
       this.#table.flush()
     }
-  }
-
-  /** Finds the lists of the window's rows, as far as the directory's hash table knows them. */
-  #findLists(): void {
-    const { rows, hashes, lists, count } = window
-    const nodes = this.#nodes
-    const { view } = this.#source
-    this.#table.guessAll(this.#words[DIRECTORY + LIST.table], hashes, count, lists)
-    for (let i = 0; i < count; i++) {
-      const node = lists[i]
-      const { keyAt, prefixLength } = rows[i]
-      const isFound = node !== 0 && nodes.hasKey(node, view, keyAt, prefixLength)
-      lists[i] = isFound ? node + nodeWords(prefixLength, 0) : 0
-    }
-  }
-
-  /** Loads what inserts into the window's lists will read. */
-  #loadEnds(): void {
-    const words = this.#arena.atomics
-    const lanes = this.#lanes
-    const { lists, count } = window
-    let loaded = 0
-    for (let i = 0; i < count; i++) {
-      const list = lists[i]
-      if (list === 0) continue
-      const last = words[list + LIST.last]
-      loaded ^= words[last] ^ words[last + NODE.keyWords + 1]
-      loaded ^= words[lanes.lastBlock(list + LIST.lanes)]
-      // A record, such as a producer's, mostly gets a new version in a list of few keys.
-      const table = words[list + LIST.table]
-      if (table !== 0) loaded ^= touchNode(words, words[list]) ^ this.#table.touch(table)
-    }
-    for (let i = 0; i < count; i++) {
-      if (lists[i] !== 0) loaded ^= lanes.touchEnd(lists[i] + LIST.lanes)
-    }
-    touched[0] = loaded
-  }
-
-  #insertWindow(): boolean {
-    const { rows, lists, count } = window
-    const { view } = this.#source
-    for (let i = 0; i < count; i++) {
-      const { keyAt, keyLength, prefixLength, sequence, isDelete, valueAt, valueLength } = rows[i]
-      // An earlier row of the window may have added the list.
-      const list = lists[i] || this.#findOrAddList(this.#prefix.setFrom(view, keyAt, prefixLength))
-      this.#key.setFrom(view, keyAt + prefixLength, keyLength - prefixLength)
-      if (!this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength)) return false
-    }
-    return true
   }
 
   /**

@@ -159,20 +159,6 @@ export class SkipList {
     Atomics.store(this.#atomics, lanes + LANES.top, block)
   }
 
-  /** The block that append() fills; 0 when the list has no lanes. */
-  lastBlock(lanes: number): number {
-    return this.#words[lanes + LANES.lastBlock]
-  }
-
-  /**
-   * Loads the place of the entry that append() writes next.
-   * @returns a number that the caller has to keep, or the compiler drops the load
-   */
-  touchEnd(lanes: number): number {
-    const last = this.lastBlock(lanes)
-    return last === 0 ? 0 : this.#blocks.target(last, this.#blocks.count(last))
-  }
-
   /** Adds a key that comes after all others. */
   append(lanes: number, key: SearchKey, node: number): void {
     const blocks = this.#blocks

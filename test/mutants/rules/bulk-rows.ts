@@ -1,7 +1,7 @@
-/** Inserts in passes, flushes by runs and passed deletes give what single rows give. */
+/** Inserted batches, flushes by runs and passed deletes give what single rows give. */
 import type { Mutant } from '../mutant.ts'
 
-const WINDOW = 'test/shared/memtable/row-window.test.ts'
+const BATCHES = 'test/shared/memtable/batches.test.ts'
 const RUNS = 'test/workers/io/flushed-runs.test.ts'
 const SAME_BYTES = [RUNS, 'a flush by runs writes the bytes'] as const
 const COMPACTION = 'src/workers/io/compact-tables.ts'
@@ -13,17 +13,17 @@ const SEEN = [
 export const BULK_ROW_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a list that a batch finds by its hash has the prefix of the row',
-    file: 'src/shared/memtable/memtable-writer.ts',
-    find: ' && nodes.hasKey(node, view, keyAt, prefixLength)',
+    file: 'src/shared/memtable/key-table.ts',
+    find: ' && this.#nodes.compare(node, key) === 0',
     replacement: '',
-    test: [WINDOW, 'partitions whose prefixes have the same hash'],
+    test: [BATCHES, 'partitions whose prefixes have the same hash'],
   },
   {
     rule: "a node's words come before the plain store of its entry in a lane",
     file: 'src/shared/memtable/row-nodes.ts',
     find: '    Atomics.load(atomics, before)\n',
     replacement: '',
-    test: ['test/shared/memtable/weak-order.test.ts', 'in a list that the passes find'],
+    test: ['test/shared/memtable/weak-order.test.ts', 'in a list that is found by its hash'],
     isNameComputed: true,
   },
   {

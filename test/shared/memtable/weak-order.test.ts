@@ -80,11 +80,11 @@ const SCENES: Record<string, { visible: Row[]; written: Row[]; isDrawn?: true }>
   'a list at the end of a short directory': { visible: lists(3), written: [[13, 0]] },
   'a list within a long directory': { visible: lists(10), written: [[33, 0]] },
   'the row that brings the lanes': { visible: ranks(8), written: [[2, 33]], isDrawn: true },
-  'a row at the end of a block, in a list that the passes find': {
+  'a row at the end of a block, in a list that is found by its hash': {
     visible: [...lists(10), ...ranks(10)],
     written: [[2, 41]],
   },
-  'rows of a known list and a new one in one window': {
+  'rows of a known list and a new one in one batch': {
     visible: [...lists(10), ...ranks(10)],
     written: [
       [2, 41],

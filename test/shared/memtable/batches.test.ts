@@ -1,5 +1,5 @@
 /**
- * Goal: a batch, whose lists are found and loaded in passes, fills a memtable as single rows do.
+ * Goal: a batch fills a memtable as single rows do.
  * Method: random batches of a broker's rows and of any rows go into two memtables, whose bytes or
  * versions are compared; two partitions whose prefixes have the same hash.
  * @slow
@@ -7,13 +7,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { toHex, viewOf } from '../../../src/codec/bytes.ts'
+import { toHex } from '../../../src/codec/bytes.ts'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
-import { hashBytes } from '../../../src/shared/memtable/key-table.ts'
+import { hashKey } from '../../../src/shared/memtable/key-table.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MemtableVersions } from '../../../src/shared/memtable/memtable-versions.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
-import { WINDOW_ROWS } from '../../../src/shared/memtable/row-window.ts'
 import { noise, Random } from '../../support/random.ts'
 import { insert, rowsArbitrary, topicPartition, versionsOf } from '../../support/rows/row-keys.ts'
 import type { Version } from '../../support/rows/versions.ts'
@@ -106,26 +105,14 @@ function withLists(rows: readonly Version[]): Memtable {
   return memtable
 }
 
-test('the passes find every list that exists, whatever the length of its prefix', t => {
-  const rowsAt = (sequence: number): Version[] =>
-    Array.from({ length: WINDOW_ROWS }, (_, i) => [
-      put(keys.record(tpOf(i), noise(i, i), Uint8Array.of(1)), sequence),
-      put(keys.extent(tpOf(i), sequence), sequence),
-      put(keys.object(noise(16, i)), sequence),
-    ]).flat()
-  const memtable = withLists(rowsAt(1))
-  const searches = t.mock.method(memtable, 'findList')
-  assert.ok(memtable.writer.insertBatch(batchOf([rowsAt(2)], 2), 1))
-  assert.equal(searches.mock.callCount(), 0)
-})
-
 test('partitions whose prefixes have the same hash keep their own lists', () => {
   const seen = new Map<number, number>()
   const prefixOf = (seed: number) => keys.extentPrefix(noise(20, seed))
+  const key = new SearchKey()
   let pair: number[] | undefined
   for (let seed = 0; pair === undefined; seed++) {
     const prefix = prefixOf(seed)
-    const hash = hashBytes(viewOf(prefix), 0, prefix.length)
+    const hash = hashKey(key.set(prefix, 0, prefix.length))
     const other = seen.get(hash)
     if (other !== undefined) pair = [other, seed]
     seen.set(hash, seed)
@@ -134,17 +121,15 @@ test('partitions whose prefixes have the same hash keep their own lists', () => 
   const batched = withLists([])
   for (const row of rows) assert.ok(batched.writer.insertBatch(batchOf([[row]], row.sequence), 1))
   assert.deepEqual(rowsOf(batched), rowsOf(withLists(rows)))
+  for (const row of rows)
+    assert.ok(rowsOf(batched).includes(`${toHex(row.key)}@${row.sequence}=02`))
 })
 
 test('a batch that does not fit stops at its first row without room', () => {
-  const rows = Array.from({ length: 2 * WINDOW_ROWS }, (_, i) =>
+  const rows = Array.from({ length: 64 }, (_, i) =>
     put(keys.extent(tpOf(i), 0), 1, new Uint8Array(i === 40 ? 70_000 : 1)),
   )
   const memtable = create(65_536)
   assert.equal(memtable.writer.insertBatch(batchOf([rows], 1), 0), false)
   assert.equal(memtable.rowCount, 40)
-  // The rest of that window is forgotten.
-  const next = create()
-  assert.ok(next.writer.insertBatch(batchOf([rows.slice(0, 1)], 1), 0))
-  assert.equal(next.rowCount, 1)
 })
