@@ -9,7 +9,7 @@ import type { Series } from './prometheus-text.ts'
 interface Alert {
   readonly alert: string
   readonly expr: string
-  readonly for: string
+  readonly for?: string
   readonly labels: { readonly severity: string }
   readonly annotations: { readonly description: string }
 }

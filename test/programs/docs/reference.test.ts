@@ -10,5 +10,6 @@ test('the pages of metrics and differences are as the code makes them', async ()
   for (const [path, text] of await referencePages()) {
     const advice = `${path} is out of date: run npm run dev -- docs:reference`
     assert.equal(readFileSync(join(ROOT, path), 'utf8'), text, advice)
+    assert.doesNotMatch(text, /\bundefined\b/, path)
   }
 })

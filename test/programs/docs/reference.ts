@@ -104,7 +104,7 @@ function metricsTable(metrics: readonly Described[]): string {
 function alertsTable({ alerts }: Monitoring): string {
   const rows = alerts.map(({ alert, expr, for: time, labels, annotations }) => [
     `${alert} (${labels.severity})`,
-    `\`${expr.replaceAll('|', '\\|')}\` for ${time}`,
+    `\`${expr.replaceAll('|', '\\|')}\`${time === undefined ? '' : ` for ${time}`}`,
     annotations.description,
   ])
   return table(['alert', 'fires when', 'what to do'], rows)
