@@ -45,6 +45,8 @@ export interface Case {
   build?: string | undefined
   /** This text sets the case apart from others of its workload and store. */
   variant: string
+  /** Cases of different groups take turns, but are not compared with each other. */
+  group?: string
   /** The counted thing, in plural. Absent: the case has no rate, and only its details count. */
   unit?: string
   /** The others of its build are compared with this case, and not with a peer. */
@@ -114,7 +116,10 @@ export async function measure(
   for (let round = 0; round < rounds; round++) {
     for (const one of turnsOf(all, round)) one.rounds.push(await runRound(one, round))
   }
-  return all.map(one => ({ title, ...figureOf(one), ...comparisonsOf(one, all) }))
+  return all.map(one => {
+    const compared = all.filter(({ group }) => group === one.group)
+    return { title, ...figureOf(one), ...comparisonsOf(one, compared) }
+  })
 }
 
 /** The builds of a case also move on by one place after every two rounds: each has each place. */

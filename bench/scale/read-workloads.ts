@@ -7,7 +7,8 @@ import { type Case, type Figure, WAYMARK } from '../harness/measure.ts'
 import { atMost, BASELINE, type Target } from '../harness/targets.ts'
 import { LMDB } from '../store/peers/peers.ts'
 import { labelOf, type ScaleContext } from './context.ts'
-import type { ReadCase } from './reader.ts'
+import type { Pattern } from './queries.ts'
+import type { ReadCase, Reader } from './reader.ts'
 import { BLOCKS_MISSED, LOOKUPS } from './reads.ts'
 
 const PATTERNS = ['uniform', 'hot', 'sequential'] as const
@@ -33,24 +34,47 @@ function judged(cases: ReadCase[], targetOf: (call: string) => Target): Case[] {
   return cases.map(one => (one.store === WAYMARK ? { ...one, targets: [targetOf(one.call)] } : one))
 }
 
-/** The patterns and `footprint`, for each size. @returns the figures */
+/** The open readers of one size. */
+interface Size {
+  readonly label: string
+  readonly isReference: boolean
+  readonly readers: readonly Reader[] & AsyncDisposable
+}
+
+/**
+ * The patterns and `footprint`, for each size. The sizes take turns too, because a drift of the
+ * machine's speed would otherwise look like an effect of the size.
+ * @returns the figures
+ */
 export async function runSizes(context: ScaleContext): Promise<Figure[]> {
   const figures: Figure[] = []
   if (![...PATTERNS, 'footprint'].some(context.wants)) return figures
-  for (const shape of context.shapes) {
-    const label = labelOf(shape)
-    await using readers = await context.readers.open(shape, context.peers)
-    for (const pattern of PATTERNS.filter(context.wants)) {
-      if (pattern !== 'uniform') for (const reader of readers) await reader.warmUp(pattern)
-      const cases = readers.flatMap(reader => reader.cases(pattern, 'lookup', pattern, label))
-      const hasTargets = pattern === 'uniform' && shape.length === context.reference.length
-      const chosen = hasTargets ? judged(cases, call => DEFAULT_TARGETS[call]) : cases
-      figures.push(...(await context.measure(...chosen)))
+  const sizes: Size[] = []
+  try {
+    for (const shape of context.shapes) {
+      const isReference = shape.length === context.reference.length
+      const readers = await context.readers.open(shape, context.peers)
+      sizes.push({ label: labelOf(shape), isReference, readers })
     }
-    if (!context.wants('footprint')) continue
-    await context.measure(...readers.map(reader => reader.footprint('footprint', label)))
+    for (const pattern of PATTERNS.filter(context.wants)) {
+      if (pattern !== 'uniform')
+        for (const reader of sizes.flatMap(size => size.readers)) await reader.warmUp(pattern)
+      figures.push(...(await context.measure(...sizes.flatMap(size => casesOf(size, pattern)))))
+    }
+    if (!context.wants('footprint')) return figures
+    for (const { label, readers } of sizes)
+      await context.measure(...readers.map(reader => reader.footprint('footprint', label)))
+    return figures
+  } finally {
+    for (const { readers } of sizes) await readers[Symbol.asyncDispose]()
   }
-  return figures
+}
+
+function casesOf({ label, isReference, readers }: Size, pattern: Pattern): Case[] {
+  const cases = readers
+    .flatMap(reader => reader.cases(pattern, 'lookup', pattern, label))
+    .map(one => ({ ...one, group: label }))
+  return pattern === 'uniform' && isReference ? judged(cases, call => DEFAULT_TARGETS[call]) : cases
 }
 
 export async function runCaller(context: ScaleContext): Promise<void> {

@@ -64,6 +64,25 @@ test('a limit is no peer', async () => {
   assert.deepEqual([own.ratio, own.bestPeer, own.limitRatio], [2, 'peer, v', 0.25])
 })
 
+test('groups take turns, and each has its own best peer', async () => {
+  const turns: number[] = []
+  const caseOf = (group: string, store: string, elapsedMs: number): Case => ({
+    ...{ ...COMMON, group, store },
+    run() {
+      turns.push(elapsedMs)
+      return { operations: 1, elapsedMs }
+    },
+  })
+  const [small, , large] = await measure('b', 2, [
+    caseOf('small', 'waymark', 1),
+    caseOf('small', 'peer', 2),
+    caseOf('large', 'waymark', 4),
+    caseOf('large', 'peer', 16),
+  ])
+  assert.deepEqual(turns, [1, 2, 4, 16, 16, 4, 2, 1])
+  assert.deepEqual([small.ratio, large.ratio], [2, 4])
+})
+
 test('--cases takes endings, in which only * is special', () => {
   const fits = (ending: string): boolean => endsLike('records().put, 256 in flight, fsync', ending)
   assert.deepEqual(['fsync', '256*fsync', '().put*', '*'].map(fits), [true, true, true, true])
