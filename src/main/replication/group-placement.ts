@@ -30,7 +30,14 @@ export class GroupPlacement {
    * @returns whether it was the last one; undefined when too many candidates are down
    */
   step(count: number, candidates: readonly number[]): boolean | undefined {
-    const { configuration, progress } = this.#options.core.status()
+    const { core, propose } = this.#options
+    const { configuration, progress, applied } = core.status()
+    // A transfer refuses the end of a joint configuration. If the transfer fails, the core retries
+    // only after its next entry, which an idle group never gets.
+    if (configuration.autoLeave && applied === core.lastIndex) {
+      propose({ transition: 'auto', changes: [] })
+      return false
+    }
     const voters = nextVoters(count, candidates, configuration.voters)
     if (voters === undefined) return undefined
     const matchOf = (member: number): number => {
@@ -40,7 +47,7 @@ export class GroupPlacement {
     const step = placementStep(configuration, voters, this.#goal(), matchOf)
     if (step === 'done') return this.#isSealed()
     this.#seal = undefined
-    if (step !== 'wait') this.#options.propose(step)
+    if (step !== 'wait') propose(step)
     return false
   }
 

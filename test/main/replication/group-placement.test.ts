@@ -1,6 +1,7 @@
 /**
  * Goal: a learner becomes a voter under load if it keeps up, however many entries are on their way.
- * Method: a made-up group, whose log grows by ten entries a millisecond.
+ * An idle group gets its new voters although a leadership transfer fails meanwhile.
+ * Method: a made-up group, whose log grows by ten entries a millisecond; a small cluster.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,6 +10,7 @@ import {
   GroupPlacement,
   type GroupPlacementOptions,
 } from '../../../src/main/replication/group-placement.ts'
+import { ELECTION_TICKS, SmallCluster } from '../raft/small-cluster.ts'
 
 function isPromoted(lagMs: number): boolean {
   let [nowMs, isProposed] = [10_000, false]
@@ -31,3 +33,35 @@ function isPromoted(lagMs: number): boolean {
 test('a far learner becomes a voter, and one that lags by an election timeout does not', () => {
   assert.deepEqual([100, 1200].map(isPromoted), [true, false])
 })
+
+for (const ending of ['times out', 'is cancelled']) {
+  test(`an idle group leaves its joint configuration after a transfer that ${ending}`, () => {
+    const cluster = new SmallCluster(3)
+    cluster.elect(1)
+    const core = cluster.group(1)
+    const target = [1, 2, cluster.join()]
+    const placement = new GroupPlacement({
+      ...{ nodeId: 1, core, electionTimeoutMs: 1000, now: () => 0 },
+      appliedIndex: () => core.status().applied,
+      propose: change => core.proposeChange(change),
+    })
+    // The first step adds the learner, and the second begins the joint configuration.
+    placement.step(3, target)
+    cluster.settle()
+    placement.step(3, target)
+    cluster.cut.add(3)
+    core.transferLeadership(3)
+    cluster.settle()
+    assert.deepEqual(core.status().configuration.votersOutgoing, [1, 2, 3])
+    if (ending === 'is cancelled') core.transferLeadership(1)
+    const { lastIndex } = core
+    for (let ticks = 0; ticks < 2 * ELECTION_TICKS; ticks++) {
+      cluster.tick(1, 1)
+      for (let looks = 0; looks < 3; looks++) placement.step(3, target)
+      cluster.settle()
+    }
+    assert.equal(placement.step(3, target), true)
+    assert.deepEqual(core.status().configuration.voters, target)
+    assert.equal(core.lastIndex, lastIndex + 2, 'one entry ends it, and one seals it')
+  })
+}

@@ -85,4 +85,11 @@ export const PROGRESS_MUTANTS: readonly Mutant[] = [
     replacement: 'Math.min(1, ',
     test: [TIMEOUTS, 'members that are 3 s apart'],
   },
+  {
+    rule: 'a failed transfer does not keep an idle group in its joint configuration',
+    file: 'src/main/replication/group-placement.ts',
+    find: 'configuration.autoLeave && applied === core.lastIndex',
+    replacement: 'false',
+    test: ['test/main/replication/group-placement.test.ts', 'an idle group leaves its joint'],
+  },
 ]
