@@ -13,8 +13,7 @@ test('packs make no data set larger, and halve steady partitions', async () => {
   assert.equal(figures.length, 8)
   for (const { workload, details = {} } of figures) {
     const share = details['data format 4'] / details['data format 3']
-    // The broker's few extents are not the same in each run, and may be too few for a pack.
-    const most = { steady: 0.5, broker: 1.02 }[workload] ?? 1
+    const most = { steady: 0.5, broker: 0.9 }[workload] ?? 1
     assert.ok(share <= most, `${workload}: ${share}`)
   }
 })

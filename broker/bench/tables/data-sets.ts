@@ -17,6 +17,8 @@ type Fill = (store: Metastore, extents: number) => Promise<TopicPartition[]>
 const IDS_AT_ONCE = 64
 const INTERVAL_MS = 250
 const DAY_MS = 86_400_000
+/** With so many extents, a broker's busy partitions have enough for packs. */
+const PRODUCED_EXTENTS_MIN = 1500
 
 /** 0 to `limit` - 1, with a probability that falls as 1/n. */
 function skewed(random: Random, limit: number): number {
@@ -99,7 +101,7 @@ const produced: Fill = async (metastore, extents) => {
   const produce = async ([topic, { partitions }]: [string, { partitions: number }]) => {
     const producer = kafka.producer()
     await producer.connect()
-    while (made < extents / 10) {
+    while (made < Math.max(extents / 10, PRODUCED_EXTENTS_MIN)) {
       const messages = Array.from({ length: 5 + skewed(random, 100) }, () => ({
         partition: skewed(random, partitions),
         value: bytes.subarray(0, 20 + skewed(random, 1980)),
