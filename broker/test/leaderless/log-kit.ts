@@ -26,7 +26,9 @@ export async function openKit(options: Partial<MetastoreOptions> = {}): Promise<
   const directory = await directoryInMemory()
   const bucket = new TestBucket()
   const place = { dataDir: join(directory, 'data'), objectStore: bucket }
-  const store = await Metastore.open({ ...place, shards: 1, workers: 1, ...options })
+  // A hedged request would overtake one that a test holds, and change the counts of requests.
+  const defaults = { shards: 1, workers: 1, repeatSlowRequests: false }
+  const store = await Metastore.open({ ...place, ...defaults, ...options })
   return {
     ...{ directory, bucket, store },
     newLog: given => new LeaderlessLog(store, { uploadIntervalMs: 0, ...given }),
