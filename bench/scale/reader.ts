@@ -10,6 +10,7 @@ import { Child } from '../harness/child.ts'
 import type { Case, Round } from '../harness/measure.ts'
 import { sum } from '../harness/statistics.ts'
 import type { Run } from '../harness/suite.ts'
+import { LMDB } from '../store/peers/peers.ts'
 import type { Shape } from './extents.ts'
 import { dataFilesOf } from './filled-stores.ts'
 import type { Pattern } from './queries.ts'
@@ -18,6 +19,11 @@ import { BATCH, rowsOf, type Task } from './reads.ts'
 const PROGRAM = new URL('./run-reader.js', import.meta.url)
 /** The CPU time that a round aims at. */
 const ROUND_MS = 120
+/**
+ * The garbage of lmdb's binding causes a full collection about twice a second. A round has to span
+ * several of them, or its cost depends on whether it meets one.
+ */
+const LMDB_ROUND_MS = 1500
 /**
  * A call reads so many rows before its first case, so that V8 has compiled it. A time would not do:
  * on a slow machine, the start of the loader thread alone uses it up.
@@ -95,13 +101,14 @@ export class Reader implements AsyncDisposable {
   /** One case for each of the store's calls. @param label follows the call in the case's name */
   cases(workload: string, task: Task, pattern: Pattern, label: string): ReadCase[] {
     const rows = rowsOf(task, this.#settings.shape)
+    const roundMs = this.store === LMDB ? LMDB_ROUND_MS : ROUND_MS
     const queriesFor = (operations: number): number =>
       rows === 1 ? inBatches(operations) : Math.ceil(operations / rows)
     return this.#calls[task].map(call => {
       let count = queriesFor(this.#isSmall ? 1 : TRIAL_ROWS)
       const run = async (): Promise<Round> => {
         const round = await this.#ask({ task, call, pattern, count })
-        if (!this.#isSmall) count = queriesFor((round.operations * ROUND_MS) / round.elapsedMs)
+        if (!this.#isSmall) count = queriesFor((round.operations * roundMs) / round.elapsedMs)
         return round
       }
       // At least one trial, which tells how many queries fill a round.
