@@ -51,6 +51,10 @@ export function simulateSlowNodes(
   })
 }
 
+function hasBulkEntries(frame: Uint8Array): boolean {
+  return frame[FRAME_HEADER_BYTES] === FRAME_RAFT && frame.length >= BULK_BYTES
+}
+
 class SlowPlay implements Record<Scene, () => Promise<void>> {
   readonly #stage: Stage
   readonly #condition: SlowCondition
@@ -117,8 +121,7 @@ class SlowPlay implements Record<Scene, () => Promise<void>> {
     await stage.pass(dice.between(0, 8) * this.#timeoutMs)
     let sentBytes = 0
     stage.tcp.onWrite = (to, frame) => {
-      const hasEntries = frame[FRAME_HEADER_BYTES] === FRAME_RAFT && frame.length >= BULK_BYTES
-      if (to === member.id && hasEntries) sentBytes += frame.length
+      if (to === member.id && hasBulkEntries(frame)) sentBytes += frame.length
     }
     stage.tcp.cut = NO_CUT
     stage.queue.after(0, () => member.start())
@@ -177,11 +180,14 @@ class SlowPlay implements Record<Scene, () => Promise<void>> {
     }
     begin(stage, leader, burst(0, this.#burstBytes, BULK_BYTES))
     if (failure === 'loses large packets') {
-      let lost = 0
-      stage.tcp.cut = (from, _, bytes) =>
-        from === leader.id && bytes > PACKET_BYTES_MAX && ++lost > 0
+      let isSent = false
+      stage.tcp.onWrite = (_, frame) => {
+        isSent ||= hasBulkEntries(frame)
+      }
+      stage.tcp.cut = (from, _, bytes) => from === leader.id && bytes > PACKET_BYTES_MAX
       // The burst may first wait for a slow bucket, and until then the leader has not failed.
-      await until(stage, () => (lost > 0 ? '' : 'no packet is lost'))
+      // A lost packet does not show a failure, because a closed socket may still retransmit.
+      await until(stage, () => (isSent ? '' : 'the burst is not sent'))
     } else {
       await stage.pass(this.#timeoutMs / 2)
       this.#cutOff(leader)
