@@ -1,0 +1,2 @@
+/** Programs of 0.11.0. */
+export {}
