@@ -18,6 +18,8 @@ import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { ISOLATION_MUTANTS } from './rules/isolation.ts'
 import { LEADERLESS_MUTANTS } from './rules/leaderless.ts'
+import { LEADERLESS_MAINTENANCE_MUTANTS } from './rules/leaderless-maintenance.ts'
+import { LEADERLESS_READ_MUTANTS } from './rules/leaderless-reads.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { PLAN_MUTANTS } from './rules/plans.ts'
@@ -67,6 +69,8 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CHAINED_FAULT_MUTANTS,
   ...COMMIT_SHORTCUT_MUTANTS,
   ...LEADERLESS_MUTANTS,
+  ...LEADERLESS_READ_MUTANTS,
+  ...LEADERLESS_MAINTENANCE_MUTANTS,
   ...APPEND_MUTANTS,
   ...WAIT_MUTANTS,
 ]

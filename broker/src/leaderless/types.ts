@@ -1,5 +1,4 @@
 /** The arguments and results of a LeaderlessLog. */
-import type { AnyId } from 'waymark'
 
 export interface LeaderlessLogOptions {
   /**
@@ -29,6 +28,8 @@ export interface LeaderlessLogOptions {
    * concurrent commits share. Consumers may get a record before then. Default false.
    */
   awaitTail?: boolean
+  /** Whether maintain() merges small extents, which saves GETs in replays. Default true. */
+  levelling?: boolean
 }
 
 /** The part that all results for clients have. After an error, numbers that are unknown are -1. */
@@ -78,28 +79,4 @@ export interface ListOffsetResult extends KafkaResult {
   offset: number
   /** The timestamp of the record that a search by time has found, and otherwise -1. */
   timestamp: number
-}
-
-/** A topic for maintain(). A limit that is absent or -1 does not apply. */
-export interface MaintainedTopic {
-  topicId: AnyId
-  /** Records without a timestamp count from their append. */
-  retentionMs?: number
-  /** Each partition is cut to the newest extents that have this many bytes. */
-  retentionBytes?: number
-}
-
-/** The work of one round of maintain(). */
-export interface MaintenanceReport {
-  /** The partitions that this node has looked at. */
-  partitions: number
-  /** The records that retention has removed. */
-  removedRecords: number
-  /** The extents that were merged or moved. */
-  rewrittenExtents: number
-  /** The objects that replace them. */
-  writtenObjects: number
-  writtenBytes: number
-  /** The first 100 failures. The round has gone on after each, and the next one tries again. */
-  errors: Error[]
 }

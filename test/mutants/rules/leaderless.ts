@@ -1,9 +1,7 @@
-/** The rules of LeaderlessLog. */
+/** The rules of LeaderlessLog's produce(). */
 import type { Mutant } from '../mutant.ts'
 
 const PRODUCE = 'broker/test/leaderless/produce.test.ts'
-const FETCH = 'broker/test/leaderless/fetch.test.ts'
-const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
 const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
 const STORES = 'broker/test/leaderless/stores.test.ts'
 
@@ -51,137 +49,11 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
     test: [PRODUCE, 'the missing batch fails'],
   },
   {
-    rule: "another broker's append reopens a gap",
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'gap?.state === state',
-    replacement: 'gap !== undefined',
-    test: [PRODUCE, 'while another broker appends'],
-  },
-  {
-    rule: 'only the lowest sequence makes a gap final',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'isBefore(gap.sequence, sequence) &&',
-    replacement: 'false &&',
-    test: [PRODUCE, 'its lowest sequence'],
-  },
-  {
-    rule: 'copies in flight count as one refusal',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'if (arrival < gap.mark) return false',
-    replacement: '',
-    test: [PRODUCE, 'copies in flight count once'],
-  },
-  {
-    rule: 'a late batch succeeds only with the stored records',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: ' && payload.equals(batch.payload)',
-    replacement: '',
-    test: [PRODUCE, 'not in the log never succeeds'],
-  },
-  {
-    rule: 'a late batch succeeds only at its stored sequence',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'return isAtSequence && ',
-    replacement: 'return ',
-    test: [PRODUCE, 'not in the log never succeeds'],
-  },
-  {
-    rule: 'a late retry is recognized across the wrap of sequences',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: '(other - sequence + SEQUENCES) % SEQUENCES',
-    replacement: 'other - sequence',
-    test: [PRODUCE, 'where sequences wrap'],
-  },
-  {
-    rule: 'a search that has failed proves nothing',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'await this.#search(tp, await read())',
-    replacement: 'await this.#search(tp, await read()).catch(() => undefined)',
-    test: [PRODUCE, 'may be in the log'],
-  },
-  {
     rule: 'awaitTail waits for the bucket',
     file: 'broker/src/leaderless/committer.ts',
     find: 'if (options.awaitTail)',
     replacement: 'if (false)',
     test: [STORES, 'a restore has every acknowledged record'],
-  },
-  {
-    rule: 'a lagging replica resets no consumer',
-    file: 'broker/src/leaderless/fetcher.ts',
-    find: 'isWritable(this.#parts.store)',
-    replacement: 'true',
-    test: [STORES, 'a read replica serves'],
-  },
-  {
-    rule: 'a deleted object resets no consumer',
-    file: 'broker/src/leaderless/extent-loader.ts',
-    find: 'ERROR.KAFKA_STORAGE_ERROR',
-    replacement: 'ERROR.OFFSET_OUT_OF_RANGE',
-    test: [FETCH, 'not a deleted object'],
-  },
-  {
-    rule: 'a fetched batch is verified',
-    file: 'broker/src/leaderless/stored-batches.ts',
-    find: 'areIntact &&= isIntact(batch)',
-    replacement: '',
-    test: [FETCH, 'a corrupt batch is an error'],
-  },
-  {
-    rule: 'the counts of skipped batches are verified',
-    file: 'broker/src/leaderless/stored-batches.ts',
-    find: ' && offset === lastOffset + 1',
-    replacement: '',
-    test: [FETCH, 'shifts no offsets'],
-  },
-  {
-    rule: 'lent memory is not used again before its release',
-    file: 'broker/src/leaderless/lender.ts',
-    find: 'hold(view)',
-    replacement: '',
-    test: [FETCH, 'views outlive their eviction'],
-  },
-  {
-    rule: 'a merge verifies its sources',
-    file: 'broker/src/leaderless/rewriter.ts',
-    find: ' throw corrupt(extent)',
-    replacement: ' corrupt(extent)',
-    test: [MAINTAIN, 'damaged bytes are not copied'],
-  },
-  {
-    rule: 'startAt() cuts only its own extent',
-    file: 'broker/src/leaderless/offsets.ts',
-    find: 'first?.sizeBytes === 0 &&',
-    replacement: 'first !== undefined &&',
-    test: [FETCH, 'cuts no written log'],
-  },
-  {
-    rule: 'retention passes only extents that it has read',
-    file: 'broker/src/leaderless/maintenance.ts',
-    find: 'start = extent.lastOffset + 1',
-    replacement: 'start = (await store.getOffsets(route)).nextOffset',
-    test: [MAINTAIN, 'appended after its search'],
-  },
-  {
-    rule: 'retention stops at the first record to keep',
-    file: 'broker/src/leaderless/maintenance.ts',
-    find: '>= keptSince) break',
-    replacement: '>= keptSince) continue',
-    test: [MAINTAIN, 'retention removes what'],
-  },
-  {
-    rule: 'a merged extent has the greatest timestamp',
-    file: 'broker/src/leaderless/rewriter.ts',
-    find: 'Math.max(greatest, timeOf(one))',
-    replacement: 'timeOf(one)',
-    test: [MAINTAIN, 'keep their offsets and timestamps'],
-  },
-  {
-    rule: 'a run that was not read is not replaced',
-    file: 'broker/src/leaderless/rewriter.ts',
-    find: 'unreadCount === 0',
-    replacement: 'true',
-    test: [MAINTAIN, 'damaged bytes are not copied'],
   },
   {
     rule: 'a refused batch is verified when it is read back',
@@ -196,19 +68,5 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
     find: 'routes, { timeoutMs }',
     replacement: 'routes',
     test: [SHARED, 'a silent shard'],
-  },
-  {
-    rule: 'bytes of other shards count as used',
-    file: 'broker/src/leaderless/sparse-objects.ts',
-    find: 'this.#parts.store.isSharedObject(objectId)',
-    replacement: 'false',
-    test: [SHARED, 'large extents stay'],
-  },
-  {
-    rule: 'bytes that a slow shard may still commit count as used',
-    file: 'broker/src/leaderless/sparse-objects.ts',
-    find: 'usedBytes + awaitedBytes',
-    replacement: 'usedBytes',
-    test: [SHARED, 'has until the next round'],
   },
 ]

@@ -1,0 +1,57 @@
+/** The rules of LeaderlessLog's maintain(). */
+import type { Mutant } from '../mutant.ts'
+
+const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
+const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
+
+export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
+  {
+    rule: 'a merge verifies its sources',
+    file: 'broker/src/leaderless/rewriter.ts',
+    find: ' throw corrupt(extent)',
+    replacement: ' corrupt(extent)',
+    test: [MAINTAIN, 'damaged bytes are not copied'],
+  },
+  {
+    rule: 'retention passes only extents that it has read',
+    file: 'broker/src/leaderless/maintenance.ts',
+    find: 'start = extent.lastOffset + 1',
+    replacement: 'start = (await store.getOffsets(route)).nextOffset',
+    test: [MAINTAIN, 'appended after its search'],
+  },
+  {
+    rule: 'retention stops at the first record to keep',
+    file: 'broker/src/leaderless/maintenance.ts',
+    find: '>= keptSince) break',
+    replacement: '>= keptSince) continue',
+    test: [MAINTAIN, 'retention removes what'],
+  },
+  {
+    rule: 'a merged extent has the greatest timestamp',
+    file: 'broker/src/leaderless/rewriter.ts',
+    find: 'Math.max(greatest, timeOf(one))',
+    replacement: 'timeOf(one)',
+    test: [MAINTAIN, 'keep their offsets and timestamps'],
+  },
+  {
+    rule: 'a run that was not read is not replaced',
+    file: 'broker/src/leaderless/rewriter.ts',
+    find: 'unreadCount === 0',
+    replacement: 'true',
+    test: [MAINTAIN, 'damaged bytes are not copied'],
+  },
+  {
+    rule: 'bytes of other shards count as used',
+    file: 'broker/src/leaderless/sparse-objects.ts',
+    find: 'this.#parts.store.isSharedObject(objectId)',
+    replacement: 'false',
+    test: [SHARED, 'large extents stay'],
+  },
+  {
+    rule: 'bytes that a slow shard may still commit count as used',
+    file: 'broker/src/leaderless/sparse-objects.ts',
+    find: 'usedBytes + awaitedBytes',
+    replacement: 'usedBytes',
+    test: [SHARED, 'has until the next round'],
+  },
+]
