@@ -71,11 +71,11 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
   let endsAt = clock.monotonicMs() + deadlineMs
   /** The deadline usually ends the last attempt before it can report the cause. */
   let reported: unknown
-  for (let count = 1; ; count++) {
+  for (let count = 1, leftMs = Math.max(0, deadlineMs); ; count++) {
     signal?.throwIfAborted()
     const attempt = new Attempt()
     try {
-      return await attempt.run(call, Math.min(attemptTimeoutMs, endsAt - attempt.startedAt), signal)
+      return await attempt.run(call, Math.min(attemptTimeoutMs, leftMs), signal)
     } catch (error) {
       signal?.throwIfAborted()
       if (!(options.isRetryable ?? isRetryable)(error)) throw error
@@ -85,6 +85,9 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
       if (!attempt.isStopped) reported = error
       if (count >= attemptsMax || isLate) throw givenUp(count, deadlineMs, error, reported)
       await sleep(Math.min(pauseMs, TIMER_MS_MAX), { signal })
+      // On a busy thread, the pause may have lasted beyond the deadline.
+      leftMs = endsAt - clock.monotonicMs()
+      if (leftMs <= 0) throw givenUp(count, deadlineMs, error, reported)
     }
   }
 }

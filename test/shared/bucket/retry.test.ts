@@ -213,3 +213,11 @@ describe('withRetry', () => {
     await assert.rejects(call, error => error === failure)
   })
 })
+
+test('no attempt begins after a pause that has lasted beyond the deadline', async t => {
+  const time = virtualTime(t)
+  clock.monotonicMs = () => time.nowMs + 5000 * time.fired.length
+  await assert.rejects(withRetry({ deadlineMs: 1000 }, failing('UNAVAILABLE')), {
+    message: 'given up after 1 attempts (deadline 1000 ms): it is UNAVAILABLE',
+  })
+})
