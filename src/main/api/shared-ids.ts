@@ -13,6 +13,7 @@ import { clock, sleep } from '../../shared/clock.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
 import { WRITE_KIND } from '../../shared/writes/write-kinds.ts'
 import { waitUntil } from '../base/waits.ts'
+import { networkLimitMs } from '../net/network-limit.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { IdStock, isFresh, readIds, reservedTooSlowly } from './id-stock.ts'
 import type { ApiShard } from './router.ts'
@@ -25,12 +26,15 @@ const RESERVE_MAX = 1024
 const IDLE_MS = 600_000
 /** How often a waiting caller checks for silent shards, or retries a refill. */
 const CHECK_MS = 100
+/** After this time without an acknowledgement, a shard is silent. An election is shorter. */
+const PATIENCE_MS = 3000
 /** A caller retries failed refills for so long. */
 const RETRY_MS = 10_000
 
 export interface SharedIdsEngine {
   readonly clusterShards: readonly Pick<ApiShard, 'write'>[]
   readonly options: { readonly preregistrationTtlMs: number }
+  readonly electionTimeoutMs: number
   expectOpen(): void
 }
 
@@ -44,11 +48,13 @@ export class SharedIds {
   readonly #engine: SharedIdsEngine
   /** By shard: when a call last named it. */
   readonly #namedAt = new Map<number, number>()
-  readonly #silent = new SilentShards(shard => this.#send(shard, 1, []))
+  readonly #silent: SilentShards
   #stock: Stock | undefined
 
   constructor(engine: SharedIdsEngine) {
     this.#engine = engine
+    const patienceMs = networkLimitMs(PATIENCE_MS, engine)
+    this.#silent = new SilentShards(patienceMs, shard => this.#send(shard, 1, []))
   }
 
   /** The lowest shard makes the ids for all nodes, so that they pack as well as ordinary ones. */
@@ -82,7 +88,8 @@ export class SharedIds {
         const id = stock.ids.takeNow(reserve) ?? (await this.#awaitRefill(stock, reserve))
         if (id !== undefined) return id
       } catch (error) {
-        if (!isPassing(error) || clock.monotonicMs() - calledAt >= RETRY_MS) throw error
+        const retryMs = networkLimitMs(RETRY_MS, this.#engine)
+        if (!isPassing(error) || clock.monotonicMs() - calledAt >= retryMs) throw error
         await sleep(CHECK_MS)
       }
     }

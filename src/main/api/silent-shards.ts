@@ -1,9 +1,6 @@
 /** Tells which shards acknowledge no preregistrations, so that shared ids can leave them out. */
 import { clock } from '../../shared/clock.ts'
 
-/** Longer than an election. */
-const PATIENCE_MS = 3000
-
 interface Contact {
   inFlight: number
   /** Since when writes have been sent without any acknowledgement. */
@@ -15,22 +12,24 @@ interface Contact {
 
 export class SilentShards {
   readonly #contacts: Contact[] = []
+  readonly #patienceMs: number
   readonly #sendProbe: (shard: number) => Promise<unknown>
 
   /** @param sendProbe makes a small write through watch() */
-  constructor(sendProbe: (shard: number) => Promise<unknown>) {
+  constructor(patienceMs: number, sendProbe: (shard: number) => Promise<unknown>) {
+    this.#patienceMs = patienceMs
     this.#sendProbe = sendProbe
   }
 
   has(shard: number): boolean {
     const contact = this.#contactOf(shard)
-    return isAwaited(contact) && clock.monotonicMs() - contact.sinceMs >= PATIENCE_MS
+    return this.#isAwaited(contact) && clock.monotonicMs() - contact.sinceMs >= this.#patienceMs
   }
 
   /** Notes the outcome of a write. */
   async watch<T>(shard: number, write: () => Promise<T>): Promise<T> {
     const contact = this.#contactOf(shard)
-    if (!isAwaited(contact)) contact.sinceMs = clock.monotonicMs()
+    if (!this.#isAwaited(contact)) contact.sinceMs = clock.monotonicMs()
     contact.inFlight++
     try {
       const result = await write()
@@ -67,10 +66,10 @@ export class SilentShards {
     this.#contacts[shard] ??= { inFlight: 0, sinceMs: 0 }
     return this.#contacts[shard]
   }
-}
 
-/** An old failure says nothing about the present. */
-function isAwaited({ inFlight, failedAtMs }: Contact): boolean {
-  if (inFlight > 0) return true
-  return failedAtMs !== undefined && clock.monotonicMs() - failedAtMs < PATIENCE_MS
+  /** An old failure says nothing about the present. */
+  #isAwaited({ inFlight, failedAtMs }: Contact): boolean {
+    if (inFlight > 0) return true
+    return failedAtMs !== undefined && clock.monotonicMs() - failedAtMs < this.#patienceMs
+  }
 }

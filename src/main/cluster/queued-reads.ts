@@ -24,7 +24,10 @@ import { MEMBER_REQUEST } from './member-requests.ts'
 /** The limits of all queues of a node together. */
 export const QUEUED_READS_MAX = 131_072
 export const QUEUED_BYTES_MAX: number = 64 * 1024 * 1024
-/** Half of the default time of a call, so that the write keeps the other half. */
+/**
+ * Half of the default time of a call, so that the write keeps the other half. That time is the same
+ * on every network, so this one must not grow either.
+ */
 export const WRITE_WAIT_MS = 5000
 const SWEEP_MS = 50
 

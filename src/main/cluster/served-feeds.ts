@@ -7,6 +7,7 @@
  */
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
+import { networkLimitMs } from '../net/network-limit.ts'
 import { type FeedChange, LogFeed } from '../shard/log-feed.ts'
 import type { LogSource } from '../shard/watch-index.ts'
 import { type LogPoll, POLL_HOLD_MS } from './log-poll-format.ts'
@@ -24,10 +25,12 @@ interface ServedFeed {
 
 export class ServedFeeds {
   readonly #source: LogSource
+  readonly #expiryMs: number
   readonly #byPeer = new Map<number, ServedFeed>()
 
-  constructor(source: LogSource) {
+  constructor(source: LogSource, electionTimeoutMs: number) {
     this.#source = source
+    this.#expiryMs = networkLimitMs(EXPIRY_MS, { electionTimeoutMs })
   }
 
   /** Rejects with UNAVAILABLE if the poll's feed has ended; OVERLOADED */
@@ -48,7 +51,7 @@ export class ServedFeeds {
     }
     setTimer(served, POLL_HOLD_MS, () => {
       served.feed.release()
-      setTimer(served, EXPIRY_MS, () => this.forget(peer))
+      setTimer(served, this.#expiryMs, () => this.forget(peer))
     })
     // A view would keep the memory of the whole frame.
     const added = poll.added.map(({ id, tp }) => ({ id, tp: new Uint8Array(tp) }))

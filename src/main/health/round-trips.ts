@@ -1,6 +1,6 @@
 /**
  * Measures the round trip to each other member, by one ping in every ten heartbeats. The figures
- * are only for the operator: no timeout depends on them.
+ * are for the operator, and for the limits of fetches. No timeout of Raft depends on them.
  */
 import { clock } from '../../shared/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -30,6 +30,10 @@ interface Pings {
 }
 
 export class RoundTrips {
+  /** The round trip to the farthest member that responds, up to the longest supported one. */
+  longestMs = 0
+  /** Called after each ping, when `longestMs` may have changed. */
+  onMeasured: (() => void) | undefined
   readonly #electionTimeoutMs: number
   readonly #logger: Logger
   readonly #ping: (member: number) => Promise<unknown>
@@ -57,7 +61,7 @@ export class RoundTrips {
     if (++this.#ticks < PING_TICKS) return
     this.#ticks = 0
     for (const [member, pings] of this.#members) {
-      if (!pings.isInFlight) void this.#measure(member, pings)
+      if (!pings.isInFlight) void this.#measure(member, pings).then(() => this.#updateLongest())
     }
   }
 
@@ -66,6 +70,12 @@ export class RoundTrips {
     return [...this.#members]
       .filter(([, { timesMs }]) => timesMs.length > 0)
       .map(([member, pings]) => this.#summary(member, pings))
+  }
+
+  #updateLongest(): void {
+    const longestMs = Math.max(0, ...this.list().map(({ roundTripMs }) => roundTripMs))
+    this.longestMs = Math.min(longestMs, ROUND_TRIP_SHARE_MAX * this.#electionTimeoutMs)
+    this.onMeasured?.()
   }
 
   #summary(nodeId: number, { timesMs }: Pings): RoundTrip {

@@ -43,11 +43,11 @@ class FakeShard {
   }
 }
 
-function fixture(t: TestContext) {
+function fixture(t: TestContext, electionTimeoutMs = 1000) {
   mockClock(t)
   const shards = Array.from({ length: 4 }, () => new FakeShard())
   const options = { preregistrationTtlMs: TTL_MS }
-  const ids = new SharedIds({ clusterShards: shards, options, expectOpen() {} })
+  const ids = new SharedIds({ clusterShards: shards, options, electionTimeoutMs, expectOpen() {} })
   /** @returns the shards that have a row when the id is given, and the time that it took */
   const take = async (...named: number[]): Promise<[number[], number]> => {
     const taking = ids
@@ -117,4 +117,10 @@ test('a shard that rejects writes is left out, and costs the others few rows', a
   shards[1].before = () => {}
   t.mock.timers.tick(3000)
   assert.deepEqual(await take(0, 1), [[0, 1], 0])
+})
+
+test('with a longer election timeout, a shard has longer before it is silent', async t => {
+  const { shards, take } = fixture(t, 5000)
+  shards[1].before = () => Promise.reject(new MetastoreError('UNAVAILABLE', 'no leader'))
+  assert.deepEqual(await take(0, 1), [[0], 15_000])
 })

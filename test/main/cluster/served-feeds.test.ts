@@ -30,10 +30,13 @@ test('a feed ends at a gap, at its limit, with a newer one, and when its polls s
   const timers = t.mock.method(clock, 'setTimeout').mock
   const runLastTimer = () => timers.calls.at(-1)?.arguments[0]()
   const watchers = new Set<LogWatcher>()
-  const feeds = new ServedFeeds({
-    watchLogs: watcher => watchers.add(watcher) && watcher.changed(anyChange(1)),
-    unwatchLogs: watcher => watchers.delete(watcher),
-  })
+  const feeds = new ServedFeeds(
+    {
+      watchLogs: watcher => watchers.add(watcher) && watcher.changed(anyChange(1)),
+      unwatchLogs: watcher => watchers.delete(watcher),
+    },
+    4000,
+  )
   const poll = (serial: number, added = [LOG]) => feeds.poll(2, { serial, added, removed: [] })
   for (const _ of [1, 2]) await poll(0)
   assert.equal(watchers.size, 1)
@@ -46,6 +49,7 @@ test('a feed ends at a gap, at its limit, with a newer one, and when its polls s
   const held = poll(1, [])
   runLastTimer()
   assert.deepEqual([await held, watchers.size], [[], 1])
+  assert.equal(timers.calls.at(-1)?.arguments[1], 12_000, 'three election timeouts')
   runLastTimer()
   assert.equal(watchers.size, 0)
   await assert.rejects(poll(2), { code: 'UNAVAILABLE' })

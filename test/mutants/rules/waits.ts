@@ -60,7 +60,7 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
   {
     rule: "a dead node's feed expires",
     file: 'src/main/cluster/served-feeds.ts',
-    find: 'setTimer(served, EXPIRY_MS, () => this.forget(peer))',
+    find: 'setTimer(served, this.#expiryMs, () => this.forget(peer))',
     replacement: '',
     test: [SERVED, 'a feed ends at a gap'],
   },
