@@ -1,7 +1,7 @@
 /** The argument and the result of maintain(). */
 import type { AnyId } from 'waymark'
 
-/** A topic for maintain(). A limit that is absent or -1 does not apply. */
+/** A topic for maintain(). A limit that is absent or -1 does not apply. The largest is 2^63. */
 export interface MaintainedTopic {
   topicId: AnyId
   /** Records without a timestamp count from their append. */
@@ -21,6 +21,11 @@ export interface MaintenanceReport {
   /** The objects that replace them. */
   writtenObjects: number
   writtenBytes: number
+  /**
+   * How long the oldest work that is left has been overdue. Work is due a minute after the last
+   * round without a failure began, so this is 0 while maintenance keeps up.
+   */
+  backlogMs: number
   /** The first 100 failures. The round has gone on after each, and the next one tries again. */
   errors: Error[]
 }

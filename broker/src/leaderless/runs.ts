@@ -19,6 +19,8 @@ export interface Topic {
   readonly topicId: string
   readonly retentionMs: number
   readonly retentionBytes: number
+  /** When maintain() was called with these limits. */
+  readonly givenAtMs: number
 }
 
 /** A partition in one round, after its retention. */
@@ -27,6 +29,7 @@ export interface MaintainedLog {
   readonly topic: Topic
   readonly startOffset: number
   readonly nextOffset: number
+  readonly firstOffset: number | undefined
   /** One of its runs was not replaced. */
   hasFailed: boolean
 }

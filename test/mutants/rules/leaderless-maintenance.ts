@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
+const RETENTION = 'broker/test/leaderless/retention.test.ts'
 const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
 
 export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
@@ -14,17 +15,31 @@ export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'retention passes only extents that it has read',
-    file: 'broker/src/leaderless/maintenance.ts',
-    find: 'start = extent.lastOffset + 1',
-    replacement: 'start = (await store.getOffsets(route)).nextOffset',
+    file: 'broker/src/leaderless/retention.ts',
+    find: 'offset = extent.lastOffset + 1',
+    replacement: 'offset = (await store.getOffsets(route)).nextOffset',
     test: [MAINTAIN, 'appended after its search'],
   },
   {
     rule: 'retention stops at the first record to keep',
-    file: 'broker/src/leaderless/maintenance.ts',
-    find: '>= keptSince) break',
-    replacement: '>= keptSince) continue',
+    file: 'broker/src/leaderless/retention.ts',
+    find: '=== firstKept) break',
+    replacement: '=== firstKept) continue',
     test: [MAINTAIN, 'retention removes what'],
+  },
+  {
+    rule: 'retention obeys the newest limit',
+    file: 'broker/src/leaderless/retention.ts',
+    find: 'if (!hasSameLimits(',
+    replacement: 'if (false && !hasSameLimits(',
+    test: [RETENTION, 'a limit that is lifted'],
+  },
+  {
+    rule: 'retention counts ages from the call',
+    file: 'broker/src/leaderless/maintainer.ts',
+    find: 'return { givenAtMs,',
+    replacement: 'return { get givenAtMs() { return clock.wallMs() },',
+    test: [RETENTION, 'ages count from the call'],
   },
   {
     rule: 'a merged extent has the greatest timestamp',
