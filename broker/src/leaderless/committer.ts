@@ -15,6 +15,7 @@ import {
   MetastoreError,
   type PartitionRoute,
 } from 'waymark'
+import { clock, networkLimitMs } from 'waymark/internal'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { isIntact, RecordBatch } from '../protocol/record-batch.ts'
@@ -26,14 +27,16 @@ import type { ProduceResult } from './types.ts'
 
 const TAIL_TIMEOUT_MS = 30_000
 /** Clients can do without the start offset, so an acknowledgement does not wait long for it. */
-const STARTS_OPTIONS = { consistency: 'stale', awaitWrites: false, timeoutMs: 1000 } as const
+const STARTS_TIMEOUT_MS = 1000
 
-/** A batch without a result. Exactly one of its functions is called. */
+/** A batch without a result. Only the first call of its functions counts. */
 export interface Pending {
   readonly route: PartitionRoute
   readonly producerId: number
   /** `Sequences.mark` when the batch came. */
   readonly arrival: number
+  /** Whether this copy of the batch is the one in the log. */
+  isAppended: boolean
   settle(result: ProduceResult): void
   fail(error: unknown): void
 }
@@ -85,7 +88,16 @@ export class Committer {
     // The next object goes on in a later microtask, and so after the call below.
     onCalled()
     if (object instanceof KafkaError) throw object
-    return [object, await this.#parts.store.append(object, { overload: 'wait' })]
+    const { store, observer, deadline } = this.#parts
+    const begunAt = clock.monotonicMs()
+    try {
+      const results = await store.append(object, { overload: 'wait', signal: deadline })
+      observer.counts.steps.commit.addSince(begunAt)
+      return [object, results]
+    } catch (error) {
+      observer.onFailure('commit', error, { shard, objectId: object.objectId })
+      throw error
+    }
   }
 
   #respond(
@@ -96,6 +108,7 @@ export class Committer {
     const stored = new Map<Pending, number>()
     for (const [i, entry] of entries.entries()) {
       const { status, baseOffset } = results[i]
+      entry.isAppended = status === 'appended'
       const { producer, position, sizeBytes } = batches[i]
       if (producer !== undefined && (status === 'out-of-order' || status === 'unknown-producer')) {
         const read = (): Promise<RecordBatch> => this.#readBack({ objectId, position, sizeBytes })
@@ -131,13 +144,14 @@ export class Committer {
   /** @param stored batches of one shard that are in the log, with their base offsets */
   async #acknowledge(stored: ReadonlyMap<Pending, number>): Promise<void> {
     if (stored.size === 0) return
-    const { store, options } = this.#parts
+    const { store, options, observer, deadline } = this.#parts
     const [{ route }] = stored.keys()
     try {
       // A duplicate waits too: the commit of its first attempt may not be in the bucket yet.
-      const tail = { shard: route.shard, timeoutMs: TAIL_TIMEOUT_MS }
+      const tail = { shard: route.shard, timeoutMs: TAIL_TIMEOUT_MS, signal: deadline }
       if (options.awaitTail) await store.shipTail(tail)
     } catch (error) {
+      observer.onFailure('commit', error, { shard: route.shard })
       for (const entry of stored.keys()) entry.fail(asKafkaError(error, ERROR.REQUEST_TIMED_OUT))
       return
     }
@@ -158,7 +172,10 @@ export class Committer {
       }
       return requests.length - 1
     })
-    const plans = await this.#parts.store.planFetch(requests, STARTS_OPTIONS).catch(() => [])
+    const { store } = this.#parts
+    const timeoutMs = networkLimitMs(STARTS_TIMEOUT_MS, store)
+    const options = { consistency: 'stale', awaitWrites: false, timeoutMs } as const
+    const plans = await store.planFetch(requests, options).catch(() => [])
     return places.map(place => {
       const plan = plans[place]
       // OUT_OF_RANGE has the offsets too, as on a follower that has not applied the append yet.

@@ -28,6 +28,8 @@ export interface LeaderlessLogOptions {
    * concurrent commits share. Consumers may get a record before then. Default false.
    */
   awaitTail?: boolean
+  /** How long close() waits for uploads and commits. Default 10 000. */
+  closeTimeoutMs?: number
   /** Whether maintain() merges small extents, which saves GETs in replays. Default true. */
   levelling?: boolean
 }
@@ -40,11 +42,21 @@ export interface KafkaResult {
   errorMessage?: string
 }
 
+/** A topic's own configs, for produce(). */
+export interface ProduceOptions {
+  /** Kafka's `max.message.bytes`, in place of the log's option. It is capped at 64 MiB. */
+  batchBytesMax?: number | undefined
+  /** Kafka's LogAppendTime: the batch gets this broker's time. Default false. */
+  logAppendTime?: boolean | undefined
+}
+
 export interface ProduceResult extends KafkaResult {
   /** The offset of the batch's first record. A retry gets the offset of the stored batch. */
   baseOffset: number
   /** The log's first offset, or -1 if it could not be read. */
   startOffset: number
+  /** After a success with `logAppendTime`: the stored batch's time, or -1 if it is unknown. */
+  logAppendTimeMs?: number
 }
 
 export interface LogFetchOptions {

@@ -26,6 +26,8 @@ const HEAD_BYTES = BATCH_HEADER_BYTES + 32
 export interface BatchesToCheck {
   readonly batches: readonly (readonly [at: number, sizeBytes: number, limits: TopicLimits])[]
   readonly requestBytesMax: number
+  /** Another name for that limit, for errors. */
+  readonly limitName?: string
   /** When the request came, in milliseconds since 1970. */
   readonly now: number
   /** undefined: no part of the request has come before. */
@@ -95,7 +97,8 @@ export function verdictsOf(request: RequestToCheck): Verdicts | undefined {
 
 /** @throws NoRoomError */
 function verdictsWithin(effort: Effort, frame: Buffer, request: BatchesToCheck): Verdicts {
-  const checks = new RecordChecks(request.requestBytesMax, request.now, effort, request.left)
+  const { requestBytesMax, now, left, limitName } = request
+  const checks = new RecordChecks(requestBytesMax, now, effort, left, limitName)
   const each = request.batches.map(([at, sizeBytes, limits]) => {
     const sent = frame.subarray(at, at + sizeBytes)
     try {

@@ -17,7 +17,7 @@ import { RecordReader } from '../protocol/record-reader.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 
 /** Each batch may grow so many times by decompression, whatever the others of its request do. */
-const FREE_RATIO = 32
+export const FREE_RATIO = 32
 /** A batch that is compressed again may have so many times `max.message.bytes`. */
 const GROWTH_MAX = 2
 /** Records that one answer names. */
@@ -86,13 +86,22 @@ export class RecordChecks {
   readonly #sizeBytesMax: number
   readonly #effort: Effort
   readonly #now: number
+  readonly #limitName: string
 
   /**
    * @param sizeBytesMax the limit of a batch's records, decompressed
    * @param now the time, in milliseconds since 1970
    * @param left after the earlier parts of the request, if it has any
+   * @param limitName stands for `sizeBytesMax` in errors
    */
-  constructor(sizeBytesMax: number, now: number, effort: Effort = new Effort(), left?: Allowance) {
+  constructor(
+    sizeBytesMax: number,
+    now: number,
+    effort: Effort = new Effort(),
+    left?: Allowance,
+    limitName = 'requestBytesMax',
+  ) {
+    this.#limitName = limitName
     this.#effort = effort
     this.#sizeBytesMax = sizeBytesMax
     this.left = left
@@ -192,7 +201,9 @@ export class RecordChecks {
   }
 
   #takeRewritable(sizeBytes: number): void {
-    if (sizeBytes > this.left.rewritableBytes) throw tooLargeAgain('what requestBytesMax leaves it')
+    if (sizeBytes > this.left.rewritableBytes) {
+      throw tooLargeAgain(`what ${this.#limitName} leaves it`)
+    }
     this.left.rewritableBytes -= sizeBytes
   }
 
@@ -214,7 +225,7 @@ export class RecordChecks {
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {
-        const limit = `${sizeBytesMax} bytes, which is what requestBytesMax leaves them`
+        const limit = `${sizeBytesMax} bytes, which is what ${this.#limitName} leaves them`
         const message = `decompressed, the records of a batch have more than ${limit}`
         throw new KafkaError(ERROR.MESSAGE_TOO_LARGE, message)
       }

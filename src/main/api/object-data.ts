@@ -21,9 +21,10 @@ import { type CallLimits, within } from '../threads/call-limits.ts'
 import { CALL_FIELDS, checkOptionFields, limitsOf, READ_PRIORITY } from './call-options.ts'
 
 const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload', 'priority']
-const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend'])
+const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend', 'awaitRunning'])
 const GET_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'into'])
 const OVERLOAD = withDefault('fail' as const, oneOf(['fail', 'wait']))
+const FLAG = withDefault(false, checkBoolean)
 const PUT_PRIORITY = withDefault('write' as const, oneOf(['write', 'read', 'backlog', 'upkeep']))
 
 /** The engine of a Metastore or a ReadReplica. */
@@ -47,6 +48,11 @@ export interface PutObjectOptions extends TransferOptions {
    * all. Default: false.
    */
   lend?: boolean
+  /**
+   * Lets `signal` and `timeoutMs` end only a put that is still queued, with UNAVAILABLE. A running
+   * put settles with its own outcome, so `lend` still avoids the copy. Default: false.
+   */
+  awaitRunning?: boolean
 }
 
 export interface GetObjectOptions extends TransferOptions {
@@ -97,12 +103,14 @@ export class ObjectData {
       throw invalidRequest(`data must have at most ${TRANSFER_BYTES_MAX} bytes, not ${sizeBytes}`)
     }
     const limits = checkTransferOptions(o, PUT_FIELDS)
-    const lends = o?.lend !== undefined && checkBoolean(o.lend, 'lend') && !mayEndEarly(o)
+    const awaitsRunning = FLAG(o?.awaitRunning, 'awaitRunning')
+    const lends = FLAG(o?.lend, 'lend') && (awaitsRunning || !mayEndEarly(o))
     const priority = PUT_PRIORITY(o?.priority, 'priority')
     this.#engine.expectOpen()
     limits?.addOperation()
-    const { transfers } = this.#engine
-    await within(limits, transfers.put(key, pieces, sizeBytes, lends, priority, limits))
+    const putting = this.#engine.transfers.put(key, pieces, sizeBytes, lends, priority, limits)
+    const bounded = within(limits, putting)
+    await (awaitsRunning ? bounded.catch(() => putting) : bounded)
   }
 
   /**

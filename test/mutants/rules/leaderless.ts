@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const PRODUCE = 'broker/test/leaderless/produce.test.ts'
+const OUTAGE = 'broker/test/leaderless/upload-outage.test.ts'
 const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
 const STORES = 'broker/test/leaderless/stores.test.ts'
 
@@ -15,7 +16,7 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a batch waits for the checks of its partition',
-    file: 'broker/src/leaderless/intake.ts',
+    file: 'broker/src/leaderless/batch-checks.ts',
     find: 'isBehind || ',
     replacement: '',
     test: [PRODUCE, 'batches of all codecs'],
@@ -68,5 +69,26 @@ export const LEADERLESS_MUTANTS: readonly Mutant[] = [
     find: 'routes, { timeoutMs }',
     replacement: 'routes',
     test: [SHARED, 'a silent shard'],
+  },
+  {
+    rule: 'a slow failure ends the queued uploads',
+    file: 'broker/src/leaderless/open-uploads.ts',
+    find: '      upload.giveUp(error)\n',
+    replacement: '',
+    test: [OUTAGE, 'in an outage'],
+  },
+  {
+    rule: 'an upload that was given up is not sent',
+    file: 'broker/src/leaderless/open-uploads.ts',
+    find: 'queued.abort(error)',
+    replacement: '',
+    test: [OUTAGE, 'in an outage'],
+  },
+  {
+    rule: 'no commit begins after the deadline of close()',
+    file: 'broker/src/leaderless/committer.ts',
+    find: "'wait', signal: deadline",
+    replacement: "'wait'",
+    test: [OUTAGE, 'at its deadline'],
   },
 ]
