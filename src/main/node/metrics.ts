@@ -10,6 +10,7 @@ import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus, Trouble } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
 import { CALL_NAMES, CALL_TRAITS } from '../base/counted-calls.ts'
+import type { Family } from '../base/host.ts'
 import { BUCKETS, OUTCOMES, STEP, ThreadCounts } from '../base/thread-counts.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
@@ -39,6 +40,14 @@ type Sample = readonly [value: number, ...labels: (string | number)[]]
  */
 export function promClient(): typeof import('prom-client') {
   return createRequire(import.meta.url)('prom-client')
+}
+
+/** The text format of Prometheus. */
+export function textOfFamilies(families: readonly Family[]): Promise<string> {
+  const registry = new (promClient().Registry)()
+  // The library's own Histogram cannot take buckets that are counted already.
+  for (const family of families) registry.registerMetric({ ...family, get: () => family } as never)
+  return registry.metrics()
 }
 
 export class Metrics {
@@ -73,10 +82,11 @@ export class Metrics {
   }
 
   /** The text format of Prometheus. */
-  text(): Promise<string> {
+  async text(): Promise<string> {
     this.#status = this.#node.status()
     this.#total = ThreadCounts.sum(this.#node.threadCounts())
-    return this.#registry.metrics()
+    const [own, reported] = await Promise.all([this.#registry.metrics(), this.#node.host.metrics()])
+    return reported.length === 0 ? own : `${own}\n${await textOfFamilies(reported)}`
   }
 
   /** The first call begins to take samples. */

@@ -1,5 +1,6 @@
 /** The metrics whose values are there anyway: a scrape reads them, and nothing else is done. */
 import type { LevelStatus, MetastoreStatus, ShardStatus } from '../../api.ts'
+import type { OwnerHost } from '../base/host.ts'
 import type { ObservedCalls } from '../base/observed-calls.ts'
 import type { ThreadCounts } from '../base/thread-counts.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
@@ -10,6 +11,7 @@ import type { IoPool } from '../threads/io-pool.ts'
 
 /** The parts of a node that metrics() looks at. */
 export interface MeasuredNode {
+  readonly host: OwnerHost
   readonly status: () => MetastoreStatus
   readonly attachments: () => number
   /** The counts of the owner's thread and of each seat. */

@@ -1,48 +1,38 @@
 /** The client traffic that a broker reports through its node, for the operators of the cluster. */
 
+import type { ShardTraffic, Traffic, TrafficRates } from '../base/traffic-types.ts'
 import { LISTED_MAX, rounded } from './load-meter.ts'
+
+export type * from '../base/traffic-types.ts'
 
 const NAME_LENGTH_MAX = 256
 
-/** Per second, over the last seconds. */
-export interface TrafficRates {
-  recordsIn: number
-  bytesIn: number
-  bytesOut: number
+/** The traffic of several sources on one node; null if there is none. */
+export function sumOfTraffic(all: readonly Traffic[], shardCount: number): Traffic | null {
+  if (all.length === 0) return null
+  const [total] = summed(all, () => '')
+  const partitions = summed(
+    all.flatMap(one => one.partitions),
+    one => `${one.partition} ${one.topic}`,
+  )
+  partitions.sort((a, b) => b.bytesIn + b.bytesOut - (a.bytesIn + a.bytesOut))
+  const shards = summed(
+    all.flatMap(one => one.shards),
+    one => one.shard,
+  )
+  return copyOfTraffic({ ...total, shards, partitions }, shardCount)
 }
 
-export interface ShardTraffic extends TrafficRates {
-  shard: number
-}
-
-export interface PartitionTraffic extends ShardTraffic {
-  /** The topic's name. */
-  topic: string
-  partition: number
-}
-
-/** A client that a quota has delayed lately. */
-export interface ThrottledClient {
-  /** For example `producer_byte_rate`. */
-  quota: string
-  /** Empty if all users share the quota. */
-  user: string
-  /** Empty if all clients share the quota. */
-  clientId: string
-  /** The requests that were delayed since the broker started, and the sum of their delays. */
-  requests: number
-  waitMs: number
-}
-
-/** The traffic of one node's clients. See Metastore.setTrafficSource(). */
-export interface Traffic extends TrafficRates {
-  /** The shards that have traffic. */
-  shards: ShardTraffic[]
-  /** The busiest comes first. Only the first ten are reported, also of `throttled`. */
-  partitions: PartitionTraffic[]
-  throttled: ThrottledClient[]
-  /** If true, a status page shows the names only with its option `token` or `insecure`. */
-  hasPrivateNames: boolean
+function summed<T extends TrafficRates>(items: readonly T[], keyOf: (item: T) => unknown): T[] {
+  const sums = new Map<unknown, T>()
+  for (const item of items) {
+    const sum = sums.get(keyOf(item)) ?? { ...item, recordsIn: 0, bytesIn: 0, bytesOut: 0 }
+    sum.recordsIn += item.recordsIn
+    sum.bytesIn += item.bytesIn
+    sum.bytesOut += item.bytesOut
+    sums.set(keyOf(item), sum)
+  }
+  return [...sums.values()]
 }
 
 /**
