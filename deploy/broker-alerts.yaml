@@ -1,4 +1,5 @@
-# Alerts for Kafka brokers. Load alerts.yaml too: it watches their metastore, and that they are up.
+# Alerts for Waymark's broker and for LeaderlessLog.
+# Load alerts.yaml too: it watches their metastore, and that they are up.
 groups:
   - name: waymark-broker
     rules:
@@ -67,12 +68,13 @@ groups:
           description: Consumers with read_committed wait for it. Find it with kafka-transactions.sh list. If it is Ongoing, start its producer again, which aborts it. Else check the bucket, and that every shard has a leader.
 
       - alert: WaymarkBrokerUpkeepBehind
-        expr: waymark_broker_upkeep_wait_seconds > 3600
+        # Only one of a store's logs has to call maintain().
+        expr: min by (job, instance, rule) (waymark_broker_upkeep_wait_seconds) > 3600
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "The rule {{ $labels.rule }} of background maintenance is behind on {{ $labels.instance }}"
-          description: Check the latency of the bucket and the broker's CPU, or spread the shards over more brokers.
+          description: Check the latency of the bucket and the broker's CPU, or spread the shards over more brokers. With LeaderlessLog, check that maintain() is called.
 
       - alert: WaymarkBrokerUpkeepFails
         expr: increase(waymark_broker_upkeep_failures_total[1h]) > 3
@@ -96,7 +98,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Most bytes in the objects of {{ $labels.instance }} are deleted records"
-          description: Check that upkeep.levelling is on, and that the rule repack does not fail.
+          description: Check that upkeep.levelling is on, and that the rule repack does not fail. With LeaderlessLog, name all topics to maintain().
 
       - alert: WaymarkBrokerMemoryFull
         expr: avg_over_time(waymark_broker_memory_bytes{share=~"produce|requests|answers|descriptions|unsettled"}[5m]) > 0.9 * waymark_broker_memory_max_bytes
@@ -104,7 +106,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The memory for {{ $labels.share }} is full on {{ $labels.instance }}"
-          description: Clients have to wait. For produce and unsettled, look for a slow bucket; for answers and descriptions, for clients that do not read. Or raise memoryBytesMax.
+          description: Clients have to wait. For produce and unsettled, look for a slow bucket; for answers and descriptions, for clients that do not read. Or raise memoryBytesMax, or the log's bufferBytesMax.
 
       - alert: WaymarkBrokerConnectionsNearLimit
         expr: waymark_broker_connections > 0.9 * waymark_broker_connections_max

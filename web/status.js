@@ -92,7 +92,7 @@ function showTiles({ members, shards, recoveryPointMs, hasCosts }, requests) {
     ['Tables', bytes(sum(shards, tableBytes)), 'in the bucket'],
     ['Memtables', bytes(memtableBytes), 'not flushed yet'],
     hasCosts
-      ? ['Bucket requests', dollars(sum(requests, row => row.monthly)), 'per month at this rate']
+      ? ['Bucket requests', dollars(sum(requests, row => row.monthly)), 'per month, members only']
       : ['Bucket requests', count(3600 * sum(requests, row => row.rate)), 'per hour at this rate'],
   ]
   const cards = tiles.map(([label, value, note]) => {
@@ -206,7 +206,8 @@ function showBucket({ members, bucket, hasCosts }, requests) {
   })
   const counting = members.filter(({ usage }) => usage?.bucket).length
   const nodes = `${counting} of ${members.length} nodes`
-  const note = `Requests to ${bucket}. Averages since each node started, counted on ${nodes}.`
+  const averages = `Averages since each node started, counted on ${nodes}.`
+  const note = `Requests to ${bucket}, without those of stateless brokers. ${averages}`
   if (byId('bucket-note').textContent !== note) byId('bucket-note').textContent = note
 }
 

@@ -1,5 +1,5 @@
 /** Tells the operator about a LeaderlessLog: it keeps the counts, and logs the failures. */
-import type { Logger, PartitionRoute } from 'waymark'
+import type { Logger, PartitionRoute, TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { Counts } from '../metrics/counts.ts'
 import { batchBytesAt, offsetCountAt } from '../protocol/record-batch.ts'
@@ -16,12 +16,13 @@ const LOG_INTERVAL_MS = 10_000
 export type FailureKind = keyof typeof MESSAGES
 
 export class Observer {
-  /** The log does not learn of removed topics, so it keeps only those with a label. */
-  readonly counts: Counts = new Counts(topicId => this.counts.topic(topicId).hasLabel)
+  readonly counts: Counts
   readonly #logger: Logger
   readonly #lastLines = new Map<FailureKind, { atMs: number; suppressed: number }>()
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, shardOf?: (topicPartition: TopicPartition) => number) {
+    // The log does not learn of removed topics, so it keeps only those with a label.
+    this.counts = new Counts(topicId => this.counts.topic(topicId).hasLabel, shardOf)
     this.#logger = logger
   }
 

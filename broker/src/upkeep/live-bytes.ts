@@ -6,7 +6,7 @@ const IDS_MAX = 1000
 
 /** The bytes of each object that the extents of all shards use. */
 export async function liveBytesOf(
-  store: Metastore,
+  store: Pick<Metastore, 'isSharedObject' | 'getObjectUsage'>,
   objects: readonly ListedObject[],
   options: ReadOptions,
 ): Promise<number[]> {

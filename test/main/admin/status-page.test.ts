@@ -148,6 +148,7 @@ test('the page names the bucket, and no costs of a local one', {
     await page.getByText('Requests to memory:').waitFor()
     assert.match(await page.innerText('#identity'), /up for \d+ min$/)
     assert.match(await page.innerText('#tiles'), /per hour at this rate/)
+    assert.match(await page.innerText('#bucket-note'), /without those of stateless brokers/)
     assert.doesNotMatch(await page.innerText('main'), /\$/)
     await expectFitsPhone(page)
   })

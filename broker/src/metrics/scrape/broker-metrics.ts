@@ -1,29 +1,16 @@
 /** The metrics of one broker as text for Prometheus. Only a scrape does any work here. */
 import type { StatusPageOptions } from 'waymark'
-import { promClient } from 'waymark/internal'
+import { textOfFamilies } from 'waymark/internal'
 import type { SharedResult } from '../../base/shared-result.ts'
 import type { BrokerContext } from '../../requests/context.ts'
-import { BOUNDS_MS, type Durations } from '../durations.ts'
-import {
-  type GroupLags,
-  type ObjectUse,
-  sharedSurvey,
-  surveyGroups,
-  surveyObjects,
-} from './surveys.ts'
-import { METRICS, type Sample } from './table.ts'
+import { surveyObjects } from '../../upkeep/object-survey.ts'
+import { familiesOf, OTHER, type Sample } from '../families.ts'
+import type { ObjectUse } from '../log-tables.ts'
+import { sharedSurvey } from '../shared-survey.ts'
+import { type GroupLags, surveyGroups } from './surveys.ts'
+import { METRICS } from './table.ts'
 
-const PREFIX = 'waymark_broker_'
 const NAMING_LABELS: ReadonlySet<string> = new Set(['topic', 'group', 'user', 'client_id'])
-/** As in table.ts, for the topics and groups without a label of their own. */
-const OTHER = '(other)'
-
-/** A line of the text, as prom-client takes it. */
-interface Series {
-  readonly metricName: string
-  readonly labels: Readonly<Record<string, string>>
-  readonly value: number
-}
 
 interface Surveys {
   /** The shards that they are about, as text. */
@@ -58,19 +45,10 @@ export class BrokerMetrics {
 
   /** @param hasNames false: all topics, groups and clients are added up under one label */
   async text(hasNames = true): Promise<string> {
-    const registry = new (promClient().Registry)()
     const { groups, objects } = this.#currentSurveys()
     const [groupLags, objectUse] = await Promise.all([groups.get(), objects.get()])
     const scraped = { ...this.#broker, groupLags, objectUse }
-    for (const [ending, { help, labels: labelNames = [], read }] of Object.entries(METRICS)) {
-      const name = PREFIX + ending
-      const samples = hasNames ? read(scraped) : withoutNames(labelNames, read(scraped))
-      const values = samples.flatMap(sample => seriesOf(name, labelNames, sample))
-      const metric = { name, help, labelNames, type: typeOf(name), values }
-      // The library's own Histogram cannot take buckets that are counted already.
-      registry.registerMetric({ ...metric, get: () => metric } as never)
-    }
-    return await registry.metrics()
+    return await textOfFamilies(familiesOf(METRICS, scraped, hasNames ? undefined : withoutNames))
   }
 
   /** Ends the surveys under way. */
@@ -102,31 +80,4 @@ function withoutNames(
     sums.set(key, [(sums.get(key)?.[0] ?? 0) + value, ...labels])
   }
   return [...sums.values()]
-}
-
-function typeOf(name: string): string {
-  if (name.endsWith('_total')) return 'counter'
-  return name.endsWith('_duration_seconds') ? 'histogram' : 'gauge'
-}
-
-function seriesOf(name: string, labelNames: readonly string[], sample: Sample): Series[] {
-  const [value, ...texts] = sample
-  if (value === undefined) return []
-  const labels = Object.fromEntries(labelNames.map((label, i) => [label, texts[i]]))
-  if (typeof value === 'number') return [{ metricName: name, labels, value }]
-  return histogramOf(name, labels, value)
-}
-
-function histogramOf(name: string, labels: Series['labels'], durations: Durations): Series[] {
-  let count = 0
-  const buckets = Array.from(durations.buckets, (added, i): Series => {
-    count += added
-    const le = i < BOUNDS_MS.length ? String(BOUNDS_MS[i] / 1000) : '+Inf'
-    return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: count }
-  })
-  return [
-    ...buckets,
-    { metricName: `${name}_sum`, labels, value: durations.sumMs / 1000 },
-    { metricName: `${name}_count`, labels, value: count },
-  ]
 }
