@@ -4,6 +4,7 @@
  * buffers again as soon as a call has returned.
  */
 import { AbstractChainedBatch, AbstractSublevel } from 'abstract-level'
+import { isBytes } from '../../codec/is-bytes.ts'
 
 interface Operation {
   key: unknown
@@ -95,7 +96,7 @@ function copied(value: unknown): unknown {
 function copiedTo(depth: number, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || depth === 0) return value
   if (Buffer.isBuffer(value)) return Buffer.from(value)
-  if (value instanceof Uint8Array) return value.slice()
+  if (isBytes(value)) return value.slice()
   if (Array.isArray(value)) return value.map(item => copiedTo(depth - 1, item))
   if (Object.getPrototypeOf(value) !== Object.prototype) return value
   // An encoding is known by its identity.

@@ -2,6 +2,7 @@
 import type { AnyId, Priority, TransferOptions } from '../../api.ts'
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { invalidRequest, outOfRange } from '../../codec/errors.ts'
+import { isBytes } from '../../codec/is-bytes.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import { copyBytes } from '../../shared/memory/bulk-bytes.ts'
 import {
@@ -183,7 +184,7 @@ function keyOf(objectId: AnyId): string {
 }
 
 function checkData(data: Uint8Array | readonly Uint8Array[]): readonly Uint8Array[] {
-  if (data instanceof Uint8Array) return [checkBytes(data, 'data', TRANSFER_BYTES_MAX)]
+  if (isBytes(data)) return [checkBytes(data, 'data', TRANSFER_BYTES_MAX)]
   if (!Array.isArray(data)) {
     throw invalidRequest(`data must be a Uint8Array or an array of them, not ${show(data)}`)
   }

@@ -1,4 +1,6 @@
 /** Lookups of many offsets in a call: checks and routes their rows for batch-lookups.ts. */
+
+import { isFloat64Array } from 'node:util/types'
 import type { BatchReadOptions, ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
 import { WINDOW } from '../../shared/view/lookup-batch.ts'
@@ -160,7 +162,7 @@ function clear(columns: ExtentColumns): void {
 }
 
 function checkSizes(length: number, offsets: ArrayLike<number>, { capacity }: ExtentColumns): void {
-  if (!(offsets instanceof Float64Array || Array.isArray(offsets))) {
+  if (!(offsets instanceof Float64Array || Array.isArray(offsets) || isFloat64Array(offsets))) {
     throw invalidRequest(`offsets must be a Float64Array or an array, not ${show(offsets)}`)
   }
   if (offsets.length < length) {

@@ -1,5 +1,6 @@
 /** Checks of arguments and options. Each throws INVALID_REQUEST, naming the field and its value. */
 import { invalidRequest } from '../../codec/errors.ts'
+import { isBytes } from '../../codec/is-bytes.ts'
 import { idBytes, parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
 import { show } from './show.ts'
 
@@ -112,7 +113,7 @@ export function checkBytes(
   allowed = 'a Uint8Array',
 ): Uint8Array {
   let refused = show(value)
-  if (value instanceof Uint8Array) {
+  if (isBytes(value)) {
     if (value.length > sizeBytesMax) refused = `one of ${value.length}`
     else if (isDetached(value)) refused = 'one that was transferred to another thread'
     else return value

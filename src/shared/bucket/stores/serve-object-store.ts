@@ -3,6 +3,7 @@
  * of the main thread: a memory store, or the caller's own.
  */
 import type { MessagePort, Transferable } from 'node:worker_threads'
+import { isBytes } from '../../../codec/is-bytes.ts'
 import type { CallOptions, ObjectStore } from '../object-store.ts'
 import { OVERTAKEN } from '../repeating-store.ts'
 import {
@@ -30,7 +31,7 @@ export function serveObjectStore(store: ObjectStore, port: MessagePort): { close
     const onProgress = (): void => send({ type: 'progress', id: call.id })
     try {
       const value = await perform(store, call, { signal: abort.signal, onProgress })
-      if (value instanceof Uint8Array) {
+      if (isBytes(value)) {
         // A copy, because the store may keep the memory that it has handed out.
         const copy = new Uint8Array(value)
         send({ type: 'done', id: call.id, value: copy }, [copy.buffer])
