@@ -1,6 +1,7 @@
 /** `waymark bench` and `waymark tune`. Both use temporary stores, never the config's own data. */
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
+import { BATCHES_MAX } from '../api/append-request.ts'
 import { FETCH_REQUESTS_MAX } from '../api/fetch.ts'
 import { WAITS_MAX } from '../base/open-waits.ts'
 import { durationText } from '../base/units.ts'
@@ -16,6 +17,7 @@ import { SWEEPS, tune } from './tuning/tune.ts'
 const DEFAULT_MIX: Mix = { commit: 1, lookup: 20, put: 1, get: 1 }
 const THREADS_MAX = 64
 const NODES_MAX = 15
+const STATELESS_MAX = 64
 const PRODUCERS_MAX = 1_000_000
 const PAIRS_MAX = 10_000_000
 const RATE_MAX = 1_000_000_000
@@ -32,6 +34,7 @@ export function addTuningCommands(program: Command): void {
     'waymark bench --threads 0,2,4 --workers 1,2 --shards 8',
     'waymark bench --mix commit=1 --callers 1024 -c node-1.yaml --dir /mnt/nvme',
     'waymark bench --mix append=1,fetch=2 --nodes 3 --leaderless',
+    'waymark bench --mix append=1 --shared-objects --batches 200 --nodes 3 --stateless 4',
     'waymark bench --mix append=20,wide=5,backlog=1 --waiting 500 --pairs 200000',
     'waymark bench --nodes 3 --skew 1 --rate 10000,20000,40000',
     'waymark bench --nodes 3 --rtt 2ms --read-leases',
@@ -87,6 +90,12 @@ function withTrialOptions(declared: Command, defaultTime: string): Command {
       wholeNumber(0, PRODUCERS_MAX),
       PRODUCERS_DEFAULT,
     )
+    .option(
+      '--batches <count>',
+      'batches of an appended object; default: 10',
+      wholeNumber(1, BATCHES_MAX),
+    )
+    .option('--shared-objects', 'turn on sharedObjects: an append spans the shards')
     .addOption(pairs.argParser(wholeNumber(1, PAIRS_MAX)).conflicts('producers'))
     .option(
       '--waiting <count>',
@@ -109,6 +118,11 @@ function withTrialOptions(declared: Command, defaultTime: string): Command {
     .addOption(time.argParser(parseTrialTime).default(parseDuration(defaultTime), defaultTime))
     .option('--nodes <count>', 'members of a cluster, each a process', wholeNumber(1, NODES_MAX), 1)
     .option('--leaderless', 'each node calls for all shards, not only for those that it leads')
+    .option(
+      '--stateless <count>',
+      'stateless nodes that make all calls, each a process',
+      wholeNumber(0, STATELESS_MAX),
+    )
     .option('--rtt <duration>', 'a network round trip between the nodes, as in 2ms', parseRtt)
     .option('--bucket <url>', 'work below a new prefix of this bucket; default: a folder in --dir')
     .option('--endpoint <url>', ENDPOINT_HELP)

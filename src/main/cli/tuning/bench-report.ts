@@ -58,19 +58,21 @@ function latencyCharts(trials: readonly TrialResult[], varied: readonly string[]
     const own = trials
       .filter(trial => labelOf(trial, settings) === label)
       .sort((a, b) => Number(a.rate) - Number(b.rate))
-    return own[0].calls.map(({ kind }, i) =>
-      page.chart({
+    return own[0].calls.flatMap(({ kind }, i) => {
+      // A trial that never made this kind of call has no latency for it.
+      const timed = own.filter(({ calls }) => calls[i].maxMs > 0)
+      if (timed.length === 0) return []
+      return page.chart({
         ...{ title: label ? `${kind}, with ${label}` : kind, unit: 'ms' },
-        // A kind that was never called has no latency, and 0 has no logarithm.
-        isLogarithmic: own.every(({ calls }) => calls[i].p50Ms > 0),
-        x: own.map(({ callsPerSecond }) => countText(callsPerSecond)),
+        isLogarithmic: true,
+        x: timed.map(({ callsPerSecond }) => countText(callsPerSecond)),
         lines: {
-          'p99.9': own.map(({ calls }) => calls[i].p999Ms),
-          p99: own.map(({ calls }) => calls[i].p99Ms),
-          p50: own.map(({ calls }) => calls[i].p50Ms),
+          'p99.9': timed.map(({ calls }) => calls[i].p999Ms),
+          p99: timed.map(({ calls }) => calls[i].p99Ms),
+          p50: timed.map(({ calls }) => calls[i].p50Ms),
         },
-      }),
-    )
+      })
+    })
   })
   return `<h2>Latency against calls per second</h2><div class="charts">${charts.join('')}</div>`
 }

@@ -26,6 +26,7 @@ const HOT_SHARE = 0.7
 /** The measurements of one node. Shares are of the trial's time, from 0 to 1. */
 export interface NodeFigures {
   nodeId: number
+  isStateless?: true
   mainBusy: number
   /** The utilization of the busiest attached thread; 0 without one. */
   callersBusy: number
@@ -64,6 +65,7 @@ export interface Figures {
 export interface Finding {
   part:
     | ('main thread' | 'calling threads' | 'worker' | 'I/O pool')
+    | ("members' main threads" | 'stateless nodes')
     | ('disk' | 'bucket' | 'block cache' | 'confirmations' | 'network' | 'cores' | 'none')
   /** Null if the part belongs to no node. */
   nodeId: number | null
@@ -88,6 +90,8 @@ export interface Measured {
   readonly ioThreads: number
   /** The cores that all nodes share. */
   readonly cores: number
+  /** An append commits in all shards of its batches. */
+  readonly sharedObjects?: boolean
 }
 
 /** If several nodes have the same finding, the result names the one with the greatest `weight`. */
@@ -105,7 +109,9 @@ export function verdictOf(trial: Measured): Verdict {
         .sort((a, b) => b.weight - a.weight)
         .slice(0, 1),
     )
-  const threads = find(mainThread, callingThreads, worker).sort((a, b) => b.weight - a.weight)
+  const hasStateless = trial.figures.nodes.some(node => node.isStateless)
+  const mains = hasStateless ? [memberMainThread, statelessMainThread] : [mainThread]
+  const threads = find(...mains, callingThreads, worker).sort((a, b) => b.weight - a.weight)
   const waits = find(ioPool, bucket)
   // Misses and confirmations keep threads busy, so they come before them. A log is written round
   // after round whenever writes are in flight, so the disk is named only if nothing else explains
@@ -134,9 +140,35 @@ function mainThread({ mainBusy }: NodeFigures, trial: Measured): Found | false {
   const advice =
     trial.threads === 0
       ? moreThreads('Make the calls on attached threads: try --threads 2.', 1, trial)
-      : withCores('Spread the shards over more nodes.', trial)
+      : relieveMainThread(trial)
   const figure = `The main thread was busy for ${percent(mainBusy)} of the time.`
   return { part: 'main thread', weight: mainBusy, figure, advice }
+}
+
+function memberMainThread({ mainBusy, isStateless }: NodeFigures, trial: Measured): Found | false {
+  if (isStateless || mainBusy < BUSY) return false
+  const members = trial.figures.nodes.filter(node => !node.isStateless)
+  const figure =
+    `They were busy for ${members.map(one => percent(one.mainBusy)).join(', ')} of the time, ` +
+    'with Raft and the requests of the stateless nodes.' +
+    (trial.figures.coresBusy < CORES_FULL ? '' : ' That includes waits for a free core.')
+  const advice = `More workers do not help. ${relieveMainThread(trial)}`
+  return { part: "members' main threads", weight: mainBusy, figure, advice }
+}
+
+function relieveMainThread(trial: Measured): string {
+  const members = trial.figures.nodes.filter(node => !node.isStateless)
+  if (!trial.sharedObjects) return withCores('Spread the shards over more nodes.', trial)
+  return members.some(({ shards }) => shards.length > 1)
+    ? `A shared object is a commit in each of its shards: try --shards ${members.length}.`
+    : 'Append fewer and larger objects, or divide the topics among several clusters.'
+}
+
+function statelessMainThread(node: NodeFigures, trial: Measured): Found | false {
+  if (!node.isStateless || node.mainBusy < BUSY) return false
+  const figure = `Its main thread was busy for ${percent(node.mainBusy)} of the time.`
+  const advice = withCores('Raise --stateless to find the limit of the members.', trial)
+  return { part: 'stateless nodes', weight: node.mainBusy, figure, advice }
 }
 
 function callingThreads({ callersBusy }: NodeFigures, trial: Measured): Found | false {
@@ -154,11 +186,15 @@ function worker(node: NodeFigures, trial: Measured): Found | false {
   const own = node.shards.filter(one => one.worker === number)
   const hot = hotShard({ ...node, shards: own }, trial)
   if (hot) return { ...hot, weight, figure: `${figure} ${hot.figure}` }
-  const advice =
-    own.length > 1
-      ? 'Raise workers.'
-      : 'A shard has only one worker, so use more shards, and raise workers. ' +
-        `For existing data, ${MORE_SHARDS}.`
+  const moreShards = trial.sharedObjects
+    ? 'A shard has only one worker, but each further shard adds a commit to a shared object, ' +
+      'and cannot be removed. Compare them first, with waymark tune --only shards,workers.'
+    : 'A shard has only one worker, so use more shards, and raise workers. ' +
+      `For existing data, ${MORE_SHARDS}.`
+  // Followers apply each shared object too, so a worker is also busy with shards that it follows.
+  const shards = sum(trial.figures.nodes.map(one => one.shards.length))
+  const hasSeveral = own.length > 1 || (trial.sharedObjects && shards > node.workersBusy.length)
+  const advice = hasSeveral ? 'Raise workers.' : moreShards
   return {
     part: 'worker',
     weight,

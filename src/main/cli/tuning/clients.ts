@@ -5,6 +5,7 @@ import { countText, plural } from '../../base/units.ts'
 import { warn } from '../output.ts'
 import { CONSUMER_PARTITIONS, type ConsumerKind } from './fetches.ts'
 import type { Mix } from './mix.ts'
+import { EXTENTS_PER_COMMIT } from './partitions.ts'
 import { BATCHES_PER_PAIR } from './producers.ts'
 import type { WorkloadOptions } from './workload.ts'
 
@@ -13,6 +14,7 @@ export interface ClientFlags {
   extents: number
   producers: number
   pairs?: number
+  batches?: number
   fetchPartitions?: number
   waiting?: number
   minBytes?: number
@@ -25,6 +27,9 @@ export function clientsOf(flags: ClientFlags, mix: Mix): Clients {
   const { partitions, extents, producers, pairs, fetchPartitions, waiting, minBytes } = flags
   const clients = { partitions, extents, producers, fetchPartitions, waiting, minBytes }
   checkConsumers(clients, mix)
+  if (flags.batches !== undefined && !mix.append) {
+    throw invalidRequest('only appends use --batches; add append to --mix')
+  }
   if (pairs === undefined) return clients
   if (!mix.append) throw invalidRequest('only appends use --pairs; add append to --mix')
   const perPartition = Math.ceil(pairs / partitions)
@@ -61,10 +66,14 @@ function checkConsumers(clients: Clients, mix: Mix): void {
 /** Sentences for the head of a result. */
 export function clientLines(workload: WorkloadOptions): string[] {
   const { mix, producers, storesProducers, waiting, minBytes = 1 } = workload
+  const { sharedObjects, batches = EXTENTS_PER_COMMIT } = workload
+  const object = sharedObjects ? 'a shared object' : 'an object of one shard'
   const reach = (kind: ConsumerKind): string =>
     `up to ${plural(widthOf(kind, workload), 'partition')}`
   const known = storesProducers ? ', known to the store from the start' : ''
   const lines = [
+    mix.append &&
+      `An append has ${object}, with a batch for each of ${plural(batches, 'partition')}.`,
     mix.append &&
       (producers > 0
         ? `Each partition has ${plural(producers, 'idempotent producer')}${known}.`

@@ -3,7 +3,15 @@ import type { FetchOptions, FetchPlan, ReadOptions } from '../../../api.ts'
 import { MetastoreError } from '../../../codec/errors.ts'
 import { clock, nextTurn } from '../../../shared/clock.ts'
 import type { AttachedMetastore } from '../../api/metastore-calls.ts'
-import { below, EXTENT_BYTES, EXTENT_OFFSETS, expect, extentToRead, type Log } from './logs.ts'
+import {
+  below,
+  byPartition,
+  EXTENT_BYTES,
+  EXTENT_OFFSETS,
+  expect,
+  extentToRead,
+  type Log,
+} from './logs.ts'
 
 /** The partitions of each kind of consumer, unless --fetch-partitions sets them. */
 export const CONSUMER_PARTITIONS = { wide: 1000, backlog: 50, waiting: 10 } as const
@@ -46,7 +54,7 @@ export class Fetches {
     width: number | undefined,
   ) {
     this.#store = store
-    this.#logs = logs.toSorted((a, b) => a.topicPartition.partition - b.topicPartition.partition)
+    this.#logs = byPartition(logs)
     this.#indexOf = new Map(this.#logs.map((log, i) => [log, i]))
     // A broker's fetch needs all acknowledged appends, and none that is in flight.
     this.#options = { ...options, maxBytes: FETCH_BYTES_MAX, awaitWrites: false }

@@ -7,6 +7,7 @@
  */
 import { performance } from 'node:perf_hooks'
 import { clock, nextTurn } from '../../../shared/clock.ts'
+import type { Appended } from './appends.ts'
 import { type Latencies, newLatencies, record, sum } from './latencies.ts'
 import type { CallKind, Mix } from './mix.ts'
 import type { Deliveries, WaitingConsumers } from './waiting-consumers.ts'
@@ -40,6 +41,8 @@ export interface LoadResult {
   readonly calls: { kind: CallKind; perSecond: number; latencies: Latencies }[]
   /** Undefined without waiting consumers. */
   readonly deliveries: Deliveries | undefined
+  /** The warm-up counts too. */
+  readonly appended: Appended
   readonly perSecondByShard: number[]
   /** The rate of retention calls that had no extent to drop. */
   readonly idleRetentionsPerSecond: number
@@ -51,7 +54,7 @@ export interface LoadResult {
 
 type Calls = Pick<
   Workload,
-  CallKind | 'share' | 'callsByShard' | 'idleRetentions' | 'startConsumers'
+  CallKind | 'share' | 'appended' | 'callsByShard' | 'idleRetentions' | 'startConsumers'
 >
 
 interface Tally {
@@ -75,6 +78,7 @@ export class Load {
   #consumers: WaitingConsumers | undefined
   #nextDueAt = 0
   #isWaking = false
+  #isStarted = false
   #begunAt = 0
   /** A kind that has begun this many calls is sampled. The number grows with the time. */
   #timedCallsMax = FIRST_CALLS_TIMED
@@ -93,9 +97,23 @@ export class Load {
     this.#intervalMs = isPaced ? 1000 / (rate * workload.share) : undefined
   }
 
+  /** Calls without a pause until start(), so that V8 compiles what a low rate would not. */
+  async warmUp(): Promise<void> {
+    this.#startConsumers()
+    while (this.#callers > 0 && !this.#isStarted) {
+      await this.#workload[this.#tallies[drawIndex(this.#weightSums)].kind]()
+      await nextTurn()
+    }
+  }
+
+  #startConsumers(): void {
+    if (this.#hasConsumers) this.#consumers ??= this.#workload.startConsumers()
+  }
+
   /** The calls go on until the process ends. */
   start(): void {
-    if (this.#hasConsumers) this.#consumers = this.#workload.startConsumers()
+    this.#isStarted = true
+    this.#startConsumers()
     this.beginMeasuring()
     if (this.#intervalMs !== undefined) this.#wake(this.#intervalMs)
     else for (let i = 0; i < this.#callers; i++) void this.#callForever()
@@ -127,6 +145,7 @@ export class Load {
         latencies: this.#withUnfinished(tally, now),
       })),
       deliveries: this.#consumers?.result(seconds),
+      appended: this.#workload.appended,
       perSecondByShard: this.#workload.callsByShard.map(calls => calls / seconds),
       idleRetentionsPerSecond: this.#workload.idleRetentions / seconds,
       callers: this.#callers,

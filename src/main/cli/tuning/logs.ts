@@ -1,7 +1,7 @@
 /** What a calling thread knows of its partitions, so that it can check the store's answers. */
 import type { TopicPartition } from '../../../api.ts'
 import type { CallKind } from './mix.ts'
-import { EXTENTS_PER_COMMIT, TOPIC_ID } from './partitions.ts'
+import { TOPIC_ID } from './partitions.ts'
 
 export const EXTENT_OFFSETS = 100
 export const EXTENT_BYTES = 4096
@@ -24,12 +24,16 @@ export interface Log {
   kept: number
 }
 
-/** The partitions of one shard: the trials' objects are not shared between shards. */
-export interface ShardLogs {
-  readonly number: number
+/** Partitions that take turns in objects. */
+export interface Rotation {
   readonly logs: Log[]
   /** The log that gets the next extent. */
   next: number
+}
+
+/** The partitions of one shard. */
+export interface ShardLogs extends Rotation {
+  readonly number: number
   commitsInFlight: number
 }
 
@@ -42,11 +46,16 @@ export function newShardLogs(partitions: readonly number[], number: number): Sha
   return shard
 }
 
-/** The partitions of the shard's next object. */
-export function nextLogs(shard: ShardLogs, drawn: Log | undefined): Log[] {
+/** Neighbours in this order are in many shards, as the partitions of a real client are. */
+export function byPartition(logs: readonly Log[]): Log[] {
+  return logs.toSorted((a, b) => a.topicPartition.partition - b.topicPartition.partition)
+}
+
+/** The partitions of the next object: `count` of them, or all if there are fewer. */
+export function nextLogs(rotation: Rotation, drawn: Log | undefined, count: number): Log[] {
   const logs = drawn === undefined ? [] : [drawn]
-  while (logs.length < Math.min(EXTENTS_PER_COMMIT, shard.logs.length)) {
-    const log = shard.logs[shard.next++ % shard.logs.length]
+  while (logs.length < Math.min(count, rotation.logs.length)) {
+    const log = rotation.logs[rotation.next++ % rotation.logs.length]
     if (log !== drawn) logs.push(log)
   }
   return logs

@@ -38,7 +38,7 @@ export const READ_KINDS: readonly CallKind[] = [
 
 /** For `--help`: the call that a trial makes for each kind (workload.ts). */
 export const CALL_MEANINGS: Readonly<Record<CallKind, string>> = {
-  append: 'append() of an object with a batch for each of ten partitions',
+  append: 'append() of an object with a batch for each of ten partitions, or of --batches',
   fetch: 'planFetch() of ten partitions, with up to four extents of each',
   wide: 'planFetch() at the ends of 1000 partitions, of which five have a new extent',
   backlog: "planFetch() far behind the ends of 50 partitions, with Kafka's default budgets",
@@ -54,9 +54,10 @@ export const CALL_MEANINGS: Readonly<Record<CallKind, string>> = {
 /** Weights: `{ commit: 1, lookup: 20 }` is one commit for 20 lookups. */
 export type Mix = Partial<Record<CallKind, number>>
 
+const SHARED_IDS: readonly string[] = ['newSharedObjectId', 'preregisterSharedObjects']
 /** A trial makes these for its commits and appends. */
-const IMPLIED: readonly string[] = ['preregisterObjects', 'newObjectId']
-/** In a trial, each of these is one call with ten partitions of its own. */
+const IMPLIED: readonly string[] = ['preregisterObjects', 'newObjectId', ...SHARED_IDS]
+/** In a trial, each of these is one call with several partitions. */
 const COUNTED_ONCE: readonly (CallKind | undefined)[] = ['commit', 'append', 'fetch']
 /** Calls of any number of rows. */
 const BATCHES: readonly string[] = [
@@ -71,6 +72,9 @@ export interface MeasuredMix {
   readonly leftOut: Record<string, number>
   /** Calls of several rows that count as one, because the metrics do not have their rows. */
   readonly withoutRows: string[]
+  /** The mean batches of an appended object. Undefined if the metrics do not have them. */
+  readonly batches: number | undefined
+  readonly sharedObjects: boolean
 }
 
 /** `commit=1,lookup=20`, as --mix takes it. */
@@ -84,15 +88,28 @@ export function mixText(mix: Readonly<Record<string, number>>): string {
 export function mixOfMetrics(text: string): MeasuredMix {
   const rows = countsByCall(text, 'waymark_call_rows_total')
   const kinds = Object.entries(CALL_KINDS) as [CallKind, readonly string[]][]
-  const { mix, leftOut, withoutRows }: MeasuredMix = { mix: {}, leftOut: {}, withoutRows: [] }
-  for (const [call, count] of countsByCall(text, 'waymark_calls_total')) {
-    const [kind] = kinds.find(([, calls]) => calls.includes(call)) ?? []
+  const calls = countsByCall(text, 'waymark_calls_total')
+  const mix: Mix = {}
+  const leftOut: Record<string, number> = {}
+  const withoutRows: string[] = []
+  for (const [call, count] of calls) {
+    const [kind] = kinds.find(([, names]) => names.includes(call)) ?? []
     const weight = COUNTED_ONCE.includes(kind) ? count : (rows.get(call) ?? count)
     if (kind !== undefined) mix[kind] = (mix[kind] ?? 0) + weight
     else if (!IMPLIED.includes(call)) leftOut[call] = count
     if (BATCHES.includes(call) && !rows.has(call)) withoutRows.push(call)
   }
-  return { mix, leftOut, withoutRows }
+  if (mix.append) mix.append = objectsOf(calls, mix.append)
+  const appended = rows.get('append')
+  const batches = mix.append && appended && Math.max(1, Math.round(appended / mix.append))
+  const sharedObjects = 'append' in mix && SHARED_IDS.some(call => calls.has(call))
+  return { mix, leftOut, withoutRows, batches, sharedObjects }
+}
+
+/** A broker may append a shared object in one call for each shard, as LeaderlessLog does. */
+function objectsOf(calls: ReadonlyMap<string, number>, appends: number): number {
+  // Ids of single shards do not count, because a broker that shares takes them for its rewrites.
+  return Math.min(appends, calls.get('newSharedObjectId') ?? appends)
 }
 
 /** The sums above 0 of a metric's series, by the label `call`. */

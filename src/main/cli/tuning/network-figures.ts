@@ -44,8 +44,8 @@ export function networkWaitOf(
   const waitMsOf = (ms: number): number => (ms < askedMs ? 0 : askedMs)
   const waiting = sum(calls.map(one => one.perSecond * meanOf(one.latencies, waitMsOf))) / 1000
   const callers = Math.max(1, sum(loads.map(load => load.callers)))
-  // Without writes, only confirmations use the network, however slow the reads are.
+  // Without writes, a member uses the network only for confirmations, however slow its reads are.
   const hasWrites = calls.some(({ kind }) => !READ_KINDS.includes(kind))
-  const shareMax = hasWrites ? 1 : figures.confirmations.waitShare
+  const shareMax = hasWrites || figures.isStateless ? 1 : figures.confirmations.waitShare
   return { rttMs: p50Ms, waitShare: Math.min(shareMax, waiting / callers) }
 }

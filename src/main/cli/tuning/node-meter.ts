@@ -36,11 +36,13 @@ export interface NodeUse {
 
 /**
  * Begins a measurement.
+ * @param nodeId the node's number in the trial. A stateless node's own id is random
  * @param led the shards that this node leads
  * @returns a function that ends it, and takes the results of the node's calling threads
  */
 export function measureNode(
   engine: Engine,
+  nodeId: number,
   led: readonly number[],
 ): (loads: readonly LoadResult[], areAttached: boolean) => NodeUse {
   const io = engine.world.io.unwatched as IoPool
@@ -87,13 +89,14 @@ export function measureNode(
     loopDelay.disable()
     io.observer = undefined
     const seconds = (clock.monotonicMs() - startedAt) / 1000
-    const { nodeId, storage, shards } = engine.status()
+    const { isStateless, storage, shards } = engine.status()
     const tallies = Object.entries(requests)
     const { ioThreads, blockCacheBytesMax } = engine.options
     const figures: NodeUse['figures'] = {
       nodeId,
+      ...(isStateless && { isStateless }),
       ...busyShares(threadsBefore, busyTimes(engine.threads), 1000 * seconds),
-      callersBusy: areAttached ? Math.max(...loads.map(({ busy }) => busy)) : 0,
+      callersBusy: areAttached ? Math.max(0, ...loads.map(({ busy }) => busy)) : 0,
       ioBusy: ioThreadsBusy() / ioThreads.max,
       diskBusy: counts.logSeconds / seconds,
       logWriteMs: (1000 * counts.logSeconds) / Math.max(1, counts.logWrites),

@@ -15,7 +15,10 @@ export interface Seat {
   readonly threads: number
   /** Each node calls for partitions of all shards, and not only of those that it leads. */
   readonly leaderless?: boolean
+  readonly sharedObjects?: boolean | undefined
 }
+
+const ALONE = { nodeId: 1, nodes: 1, leaderless: false }
 
 function nodeIdsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, i) => i + 1)
@@ -28,7 +31,8 @@ export function leaderInTrial(shard: number, nodes: number): number {
 }
 
 /**
- * A thread gets its partitions in tens of one shard, since a commit has ten of one shard.
+ * A thread gets its partitions in tens of one shard, since a commit has ten of one shard. With
+ * shared objects it gets a range of numbers, which spans the shards as a real broker's do.
  * @returns the numbers of the seat's partitions, by shard
  */
 export function partitionsOf(seat: Seat, partitions: number, shards: number): number[][] {
@@ -38,8 +42,9 @@ export function partitionsOf(seat: Seat, partitions: number, shards: number): nu
       seat.thread * seat.nodes + seat.nodeId - 1,
       seat.threads * seat.nodes,
     ]
-    return partitionsOf({ nodeId: 1, nodes: 1, thread, threads }, partitions, shards)
+    return partitionsOf({ ...seat, ...ALONE, thread, threads }, partitions, shards)
   }
+  if (seat.sharedObjects) return rangeOf(seat, partitions, shards)
   let dealt = 0
   return byShard(partitions, shards).map((all, shard) => {
     if (leaderInTrial(shard, seat.nodes) !== seat.nodeId) return []
@@ -50,22 +55,37 @@ export function partitionsOf(seat: Seat, partitions: number, shards: number): nu
   })
 }
 
+function rangeOf(seat: Seat, partitions: number, shards: number): number[][] {
+  const led = byShard(partitions, shards).map((all, shard) =>
+    leaderInTrial(shard, seat.nodes) === seat.nodeId ? all : [],
+  )
+  const sorted = led.flat().sort((a, b) => a - b)
+  const [from, to] = [seat.thread, seat.thread + 1].map(
+    thread => sorted[Math.floor((thread * sorted.length) / seat.threads)] ?? partitions,
+  )
+  return led.map(all => all.filter(partition => partition >= from && partition < to))
+}
+
 /** @throws INVALID_REQUEST if a node has partitions for only some of its threads */
 export function expectPartitionsForAll(
-  { nodes, threads, leaderless }: Omit<Seat, 'nodeId' | 'thread'>,
+  { nodes, threads, leaderless, sharedObjects }: Omit<Seat, 'nodeId' | 'thread'>,
   partitions: number,
   shards: number,
 ): void {
   if (leaderless) {
-    expectPartitionsForAll({ nodes: 1, threads: nodes * Math.max(1, threads) }, partitions, shards)
+    expectPartitionsForAll(
+      { nodes: 1, threads: nodes * Math.max(1, threads), sharedObjects },
+      partitions,
+      shards,
+    )
     return
   }
   if (threads <= 1) return
-  const tens = new Array(nodes).fill(0)
+  const portions = new Array(nodes).fill(0)
   for (const [shard, all] of byShard(partitions, shards).entries()) {
-    tens[leaderInTrial(shard, nodes) - 1] += tensIn(all)
+    portions[leaderInTrial(shard, nodes) - 1] += sharedObjects ? all.length : tensIn(all)
   }
-  if (tens.every(count => count === 0 || count >= threads)) return
+  if (portions.every(count => count === 0 || count >= threads)) return
   const trial = `${plural(threads, 'thread')} and ${plural(shards, 'shard')}`
   throw invalidRequest(`with ${trial}, a thread has no partitions; raise --partitions`)
 }

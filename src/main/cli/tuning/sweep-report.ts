@@ -88,18 +88,21 @@ export function gainText({ before, after }: Sweep): string {
 }
 
 export function scalingText({ before, after, curves }: Sweep): string {
-  const { cpuUs, mainCpuUs, threads } = after
+  const { cpuUs, mainCpuUs, threads, stateless, statelessCpuUs } = after
   const most = countText(rateLimit(after, Number.POSITIVE_INFINITY))
   const cost =
     `A call takes ${durationText(cpuUs / 1000)} of CPU time, ${durationText(mainCpuUs / 1000)} ` +
-    'of it on the main thread.'
+    `of it on the ${stateless > 0 ? "members' main threads" : 'main thread'}.`
   if (before.noise || after.noise || after.rate !== null) return cost
-  const each = after.nodes > 1 ? ' for each node' : ''
+  const each = after.nodes > 1 ? ` for each ${stateless > 0 ? 'member' : 'node'}` : ''
+  const cores = Math.ceil((cpuUs - statelessCpuUs) / mainCpuUs)
   const hasTriedThreads = threads > 0 || curves.some(({ name }) => name === 'threads')
   return (
     `${cost}\nSo the main thread allows at most ${most} calls per second, ` +
-    `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')}${each} do not help this mix` +
-    (hasTriedThreads ? '.' : ', unless other threads make the calls: try --threads.')
+    `and more than ${plural(cores, 'core')}${each} do not help this mix` +
+    (hasTriedThreads || stateless > 0
+      ? '.'
+      : ', unless other threads make the calls: try --threads.')
   )
 }
 

@@ -11,6 +11,7 @@ import {
   changesIn,
   firstChanges,
   type Name,
+  needsGain,
   type Rules,
   settled,
   type Tuned,
@@ -79,7 +80,8 @@ export async function sweep(options: SweepOptions): Promise<Sweep> {
   const ends = { before: settled(first, options), after: settled(changes, options) }
   const [before, tuned] = await measure('settings', ['before', 'after'], options, end => ends[end])
   const changed = curves.filter(({ name }) => changes[name] !== first[name])
-  const wasFaulty = changed.some(({ name }) => faultOf(name, before, ends.before, options))
+  const grows = changed.some(({ name, chosen }) => needsGain(name, chosen, options))
+  const wasFaulty = !grows && faultOf(before, options) !== ''
   const isGain = changed.length > 0 && (isClearlyFaster(tuned, before) || wasFaulty)
   const [settings, after] = isGain ? [ends.after, tuned] : [ends.before, before]
   for (const curve of isGain ? [] : changed) {
@@ -141,7 +143,8 @@ export function trialCount(plan: Plan): number {
 
 /** More is better. A fixed rate is the same in all trials, so there the latency decides. */
 function meritOf({ rate, callsPerSecond, p99Ms }: TrialResult): number {
-  return rate === null ? callsPerSecond : 1 / Math.max(p99Ms, Number.EPSILON)
+  if (rate === null) return callsPerSecond
+  return p99Ms === 0 ? 0 : 1 / p99Ms
 }
 
 export function speedUp(result: TrialResult, than: TrialResult): number {
@@ -159,11 +162,12 @@ function valuesOf(name: Name, present: Tuned, plan: Plan): (number | string)[] {
   if (name === 'readPath') return [...new Set(['auto', 'worker', present.readPath])]
   // With fewer partitions in a shard, commits would have fewer extents, and look faster.
   const shardsMax = Math.min(CLUSTER_SHARDS_MAX, partitions / SHARD_PARTITIONS_MIN)
+  const shardsMin = plan.sharedObjects ? nodes : Math.max(2, nodes)
   const usual = {
     threads: [0, ...doubling(1, cores)],
-    shards: doubling(Math.max(2, nodes), Math.min(Math.max(32, 2 * nodes * cores), shardsMax)),
+    shards: doubling(shardsMin, Math.min(Math.max(32, 2 * nodes * cores), shardsMax)),
     // A worker without a shard is not started, so one of these may be the present trial again.
-    workers: doubling(1, Math.min(Math.max(4, cores), workersMax(present.shards, nodes))).filter(
+    workers: doubling(1, Math.min(Math.max(4, cores), workersMax(present.shards, plan))).filter(
       workers => workers !== Math.min(present.workers, present.shards),
     ),
     ioThreads: doubling(1, Math.max(4, Math.min(16, cores))),
@@ -225,9 +229,9 @@ function choose(
     objectionTo(name, point, present, settingsOf(point.value), plan)
   const others = points.filter(point => point !== present).sort((a, b) => meritOf(b) - meritOf(a))
   const allowed = others.filter(point => !objection(point))
-  const fault = faultOf(name, present, settingsOf(chosen), plan)
-  if (fault && allowed.length > 0)
-    return { chosen: allowed[0].value, why: `${text(present)} ${fault}` }
+  const fault = faultOf(present, plan)
+  const remedy = allowed.find(({ value }) => !needsGain(name, value, plan))
+  if (fault && remedy) return { chosen: remedy.value, why: `${text(present)} ${fault}` }
   const noisy = points.find(({ noise }) => noise)
   if (noisy) return { chosen, why: `no advice: ${noisy.noise}` }
   const best = allowed.find(point => isClearlyFaster(point, present))
@@ -245,9 +249,10 @@ export function isClearlyFaster(point: Point, than: Point): boolean {
 }
 
 /** Why a value must not stay, even if no other one is faster; else empty. */
-function faultOf(name: Name, { memoryBytes }: Point, settings: Tuned, plan: Plan): string {
-  if (memoryBytes > plan.memoryBytesMax) return `needs ${bytesText(memoryBytes)}, which is too much`
-  return name === 'shards' && settings.shards < plan.nodes ? brokenRule(settings, plan) : ''
+function faultOf({ memoryBytes }: Point, plan: Plan): string {
+  return memoryBytes > plan.memoryBytesMax
+    ? `needs ${bytesText(memoryBytes)}, which is too much`
+    : ''
 }
 
 /** Why a value must not be chosen, however fast its trials were; else empty. */
@@ -262,6 +267,9 @@ function objectionTo(
   if (memoryBytes > plan.memoryBytesMax) return `needs ${bytesText(memoryBytes)} of memory`
   const broken = name === 'shards' || name === 'workers' ? brokenRule(settings, plan) : ''
   if (broken) return broken
+  if (point.object && present.object && GAIN_MIN * point.object.batches < present.object.batches) {
+    return 'had fewer batches in an object: raise --partitions'
+  }
   if (name in plan.sizedByBroker(settings.shards)) {
     return 'a broker sizes it by memoryBytesMax: change that instead'
   }

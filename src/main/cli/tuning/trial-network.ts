@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import type { Replication } from '../../config/settings.ts'
-import type { ClusterOptions } from '../../options/cluster-options.ts'
+import type { MetastoreOptions } from '../../options/options.ts'
 import type { NetworkUse } from './network-figures.ts'
 import type { NodeProcess } from './node-process.ts'
 import { LOOPBACK, type Route } from './relay.ts'
@@ -20,18 +20,23 @@ export async function routesOf(nodes: number, isRelayed: boolean): Promise<Route
   return ports.slice(-nodes).map((from, i) => ({ from, to: ports[i] }))
 }
 
-/** The option `cluster` of each node. The members encrypt their connections, as in production. */
+/**
+ * The option `cluster` of each member, and then the option `stateless` of each further node. All
+ * encrypt their connections, as in production.
+ */
 export function clusterOptionsOf(
   routes: readonly Route[],
   replication: Replication,
-): { cluster?: ClusterOptions }[] {
+  stateless = 0,
+): Pick<MetastoreOptions, 'cluster' | 'stateless'>[] {
   if (routes.length === 0) return [{}]
   const members = routes.map(({ from }, i) => ({ nodeId: i + 1, host: LOOPBACK, port: from }))
   const secret = randomBytes(32).toString('base64')
   const common = { ...replication, members, secret, electionTimeoutMs: ELECTION_TIMEOUT_MS }
-  return routes.map(({ to }, i) => ({
+  const ofMembers = routes.map(({ to }, i) => ({
     cluster: { ...common, nodeId: i + 1, listen: { host: LOOPBACK, port: to } },
   }))
+  return [...ofMembers, ...Array.from({ length: stateless }, () => ({ stateless: common }))]
 }
 
 /** Turns the relays' delay on, and measures them while `work` runs. */

@@ -1,6 +1,6 @@
 /**
  * One node of a trial, inside its process. The command asks for its steps in this order: open(),
- * spreadLeaders() on the first node only, prepare(), and measure().
+ * spreadLeaders() on the first node only, prepare(), measure(), and result().
  */
 import { once } from 'node:events'
 import { constants, copyFile, mkdir, open, rename, stat } from 'node:fs/promises'
@@ -20,6 +20,8 @@ import { leaderInTrial } from './partitions.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
 const WARM_UP_MS_MAX = 2000
+/** Each process compiles its own code, so a trial with stateless nodes needs this much more. */
+const STATELESS_WARM_UP_MS_MAX = 10_000
 const WAITING = { everyMs: 20, timeoutMs: 120_000 }
 /** The unit of `stat().blocks`. */
 const STAT_BLOCK_BYTES = 512
@@ -35,8 +37,11 @@ export interface NodeTrial {
   readonly options: MetastoreOptions
   readonly filled: Filled
   readonly workload: WorkloadOptions
+  /** The members count from 1, and the stateless nodes follow them. */
   readonly nodeId: number
+  /** The number of members. They make the calls unless there are stateless nodes. */
   readonly nodes: number
+  readonly stateless: number
   /** Attached threads that make the calls; 0: the main thread makes them. */
   readonly threads: number
   readonly rate: number | undefined
@@ -49,11 +54,13 @@ export interface NodeResult extends NodeUse {
   peakMemoryBytes: number
 }
 
+type LoadStep = 'warmUp' | 'start' | 'beginMeasuring'
+
 /** The load of the main thread, or of an attached one. */
 interface Caller {
   /** The system's id of an attached thread. */
   readonly threadId?: number
-  tell(step: 'start' | 'beginMeasuring'): void
+  tell(step: LoadStep): void
   result(): Promise<LoadResult>
 }
 
@@ -132,9 +139,10 @@ export class TrialNode {
       throw new MetastoreError('UNAVAILABLE', `node ${trial.nodeId} has not got its shards to lead`)
     }
     await this.#copyLocalCache()
+    if (trial.stateless > 0 && !store.isStateless) return
     if (trial.threads === 0) {
       const load = await loadOf(store, trial, 0)
-      this.#callers = [{ tell: step => load[step](), result: async () => load.result() }]
+      this.#callers = [{ tell: step => void load[step](), result: async () => load.result() }]
       return
     }
     const attach = async (_: unknown, thread: number): Promise<Caller> => {
@@ -159,7 +167,8 @@ export class TrialNode {
   async #copyLocalCache(): Promise<void> {
     const { shards, threads, world, options } = engineOf(this.#store)
     const { cache } = threads.tables
-    const read = this.#trial.workload.leaderless ? shards : this.#led.map(shard => shards[shard])
+    const readsAll = this.#trial.workload.leaderless && this.#trial.stateless === 0
+    const read = readsAll ? shards : this.#led.map(shard => shards[shard])
     const tables = read.flatMap(({ manifest }) => manifest?.tables ?? [])
     for (const table of tables.sort((a, b) => a.level - b.level)) {
       if (cache.sizeBytes + table.sizeBytes > options.cacheBytesMax) continue
@@ -172,8 +181,14 @@ export class TrialNode {
     }
   }
 
-  async measure(): Promise<NodeResult> {
-    const [store, callers, { durationMs, threads }] = [this.#store, this.#callers, this.#trial]
+  /** @returns the step result(). The command asks all nodes for it at the same time */
+  async measure(): Promise<() => Promise<NodeResult>> {
+    const [store, callers] = [this.#store, this.#callers]
+    const { durationMs, threads, stateless, nodeId } = this.#trial
+    if (stateless > 0) {
+      for (const caller of callers) caller.tell('warmUp')
+      await sleep(Math.min(durationMs, STATELESS_WARM_UP_MS_MAX))
+    }
     for (const caller of callers) caller.tell('start')
     await sleep(Math.min(durationMs, WARM_UP_MS_MAX))
     const engine = engineOf(store)
@@ -181,7 +196,7 @@ export class TrialNode {
     const callerIds = callers.flatMap(({ threadId }) => threadId ?? [])
     const [cpuSince, useSince] = [
       measureCpuTimes(callerIds, this.#workerIds),
-      measureNode(engine, this.#led),
+      measureNode(engine, nodeId, this.#led),
     ]
     for (const caller of callers) caller.tell('beginMeasuring')
     await sleep(durationMs)
@@ -189,9 +204,11 @@ export class TrialNode {
     if (engine.status().storage.rowBytes > rowBytes) {
       await Promise.all(this.#led.map(shard => store.flush({ shard })))
     }
-    const loads = await Promise.all(callers.map(caller => caller.result()))
-    const peakMemoryBytes = process.resourceUsage().maxRSS * 1024
-    return { ...useSince(loads, threads > 0), loads, cpu: cpuSince(), peakMemoryBytes }
+    return async () => {
+      const loads = await Promise.all(callers.map(caller => caller.result()))
+      const peakMemoryBytes = process.resourceUsage().maxRSS * 1024
+      return { ...useSince(loads, threads > 0), loads, cpu: cpuSince(), peakMemoryBytes }
+    }
   }
 }
 
@@ -199,19 +216,17 @@ export class TrialNode {
 export async function runCallingThread(): Promise<void> {
   const { shared, trial, thread } = workerData
   const load = await loadOf(await Metastore.attach(shared), trial, thread)
-  parentPort?.on('message', (step: 'start' | 'beginMeasuring' | 'result') => {
+  parentPort?.on('message', (step: LoadStep | 'result') => {
     if (step === 'result') parentPort?.postMessage(load.result())
-    else load[step]()
+    else void load[step]()
   })
   parentPort?.postMessage(ownThreadId())
 }
 
-async function loadOf(
-  store: AttachedMetastore,
-  { workload: options, nodeId, nodes, threads, rate }: NodeTrial,
-  thread: number,
-): Promise<Load> {
-  const seat = { ...options, nodeId, nodes }
+async function loadOf(store: AttachedMetastore, trial: NodeTrial, thread: number): Promise<Load> {
+  const { workload: options, nodeId, nodes, stateless, threads, rate } = trial
+  const place = stateless > 0 ? { nodeId: nodeId - nodes, nodes: stateless } : { nodeId, nodes }
+  const seat = { ...options, ...place, preregistrationTtlMs: trial.options.preregistrationTtlMs }
   const workload = new Workload(store, options.partitions, thread, threads || 1, seat)
   await workload.resume()
   return new Load(workload, { ...options, rate })

@@ -25,7 +25,8 @@ export interface Steps {
   open(trial: NodeTrial): Promise<void>
   spreadLeaders(): Promise<void>
   prepare(): Promise<void>
-  measure(): Promise<NodeResult>
+  measure(): Promise<void>
+  result(): Promise<NodeResult>
   /** The relays have no delay until delay(), so that a long round trip does not slow the set-up. */
   relay(routes: readonly Route[]): Promise<void>
   delay(rttMs: number): Promise<void>
@@ -39,6 +40,7 @@ export type StepMessage =
   | { failure: { code: string | undefined; message: string } }
 
 let node: TrialNode
+let nodeResult: Steps['result']
 let cpuSinceDelay: () => CpuTimes
 const line = new DelayLine()
 
@@ -57,7 +59,10 @@ const STEPS: Steps = {
   },
   spreadLeaders: () => node.spreadLeaders(),
   prepare: () => node.prepare(fail),
-  measure: () => node.measure(),
+  async measure() {
+    nodeResult = await node.measure()
+  },
+  result: () => nodeResult(),
   async relay(routes) {
     await Promise.all(routes.map(route => startRelay(route, line)))
   },

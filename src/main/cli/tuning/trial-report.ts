@@ -1,6 +1,6 @@
 /** The result of a trial in words and tables, for `waymark bench` and `waymark tune`. */
 import { isDeepStrictEqual } from 'node:util'
-import { countText, durationText } from '../../base/units.ts'
+import { countText, durationText, plural } from '../../base/units.ts'
 import { allSettings } from '../../config/settings.ts'
 import { properties, table } from '../output.ts'
 import type { Finding } from './bottleneck.ts'
@@ -14,6 +14,8 @@ const SHORT =
   'The trial did not fill its memtables. So its memory is estimated, and its rate has the cost ' +
   'of flushes but not of all compactions: raise --time.'
 const LATE_FACTOR = 2
+/** Above this multiple of a real broker's rate, its objects begin to share requests and fetches. */
+const RUSHED_FACTOR = 2
 const LINE_COLUMNS = 100
 const ALWAYS_SHOWN: readonly string[] = ['threads', 'workers', 'shards']
 
@@ -57,14 +59,35 @@ export function warnings(result: TrialResult, others: readonly TrialResult[] = [
   return texts.map(text => wrapped(text.split(' '))).join('\n')
 }
 
-/** With --rtt, it begins with the measured round trip. */
-export function verdictText({ bottleneck, otherLimits, nodes, rtt }: TrialResult): string {
+/** It begins with the round trip of --rtt, and ends with the capacity of --stateless. */
+export function verdictText(result: TrialResult): string {
+  const { bottleneck, otherLimits, nodes, rtt } = result
   const text = (label: string, finding: Finding): string =>
     wrapped(
       `${label}: ${partText(finding, nodes)}. ${finding.figure} ${finding.advice}`.split(/ (?!%)/),
     )
   const limits = [text('Bottleneck', bottleneck), ...otherLimits.map(one => text('Also', one))]
-  return [...(rtt ? [roundTripText(rtt)] : []), ...limits].join('\n')
+  return [rtt && roundTripText(rtt), ...limits, capacityText(result)].filter(Boolean).join('\n')
+}
+
+function capacityText({ capacity, rate, stateless, calls, callsPerSecond }: TrialResult): string {
+  const appends = calls.find(({ kind }) => kind === 'append')
+  if (!capacity || !appends) return ''
+  const { brokers, limitedBy, memberCores, objectsPerSecond, mainUsPerObject } = capacity
+  const realRate = Math.round((stateless * objectsPerSecond * callsPerSecond) / appends.perSecond)
+  const isUpperBound = rate === null || rate > RUSHED_FACTOR * realRate
+  const bound = isUpperBound
+    ? 'The calls of real brokers share less work, so their limit can be many times lower, most ' +
+      `of all with consumers. Plan with --rate ${realRate}, which is their pace.`
+    : 'The calls of more brokers share more work, so the limit may be higher.'
+  const count = plural(Number(brokers.toPrecision(2)), 'broker')
+  const text =
+    `Capacity: ${isUpperBound ? 'at most' : 'about'} ${count} that each append ` +
+    `${objectsPerSecond} such objects a second. This is computed: an object and the calls that ` +
+    `go with it took ${durationText(mainUsPerObject / 1000)} of the members' main threads. A ` +
+    `member's ${limitedBy} would then be saturated, with ${memberCores.toFixed(1)} of its cores ` +
+    `busy. ${bound}`
+  return wrapped(text.split(' '))
 }
 
 function roundTripText({ askedMs, p50Ms, p99Ms, delayCores }: RoundTrip): string {
@@ -77,7 +100,10 @@ function roundTripText({ askedMs, p50Ms, p99Ms, delayCores }: RoundTrip): string
 }
 
 function partText({ part, nodeId }: Finding, nodes: number): string {
-  return nodes > 1 && nodeId !== null ? `${part}, on node ${nodeId}` : part
+  if (nodes === 1 || nodeId === null || part === "members' main threads") return part
+  if (nodeId <= nodes) return `${part}, on node ${nodeId}`
+  const node = `stateless node ${nodeId - nodes}`
+  return part === 'stateless nodes' ? node : `${part}, on ${node}`
 }
 
 /** The headings of summaryOf() on a page. */
@@ -123,11 +149,18 @@ export function requestsTable({ bucketRequests }: TrialResult): string {
 
 export function totalsText(result: TrialResult): string {
   const { callers, main, workers, rest } = result.cpuUsByThread
+  const { object, stateless, threads } = result
+  const mains = stateless > 0 ? "onMembers'MainThreads" : 'onMainThreads'
   return properties({
     callsPerSecond: countText(result.callsPerSecond),
+    ...(object && {
+      batchesPerObject: Math.round(object.batches),
+      shardsPerObject: String(Number(object.shards.toFixed(1))),
+    }),
     cpuTimePerCall: durationText(result.cpuUs / 1000),
-    ...(result.threads > 0 && { onCallingThreads: durationText(callers / 1000) }),
-    [result.nodes > 1 ? 'onMainThreads' : 'onTheMainThread']: durationText(main / 1000),
+    ...(stateless > 0 && { onStatelessNodes: durationText(result.statelessCpuUs / 1000) }),
+    ...(stateless === 0 && threads > 0 && { onCallingThreads: durationText(callers / 1000) }),
+    [result.nodes > 1 ? mains : 'onTheMainThread']: durationText(main / 1000),
     onWorkers: durationText(workers / 1000),
     onOtherThreads: durationText(rest / 1000),
     eventLoopDelayP99: durationText(result.loopDelayP99Ms),
@@ -135,8 +168,11 @@ export function totalsText(result: TrialResult): string {
   })
 }
 
+/** A kind of call that never ended has no latency. */
 function latencyCells({ p50Ms, p99Ms, p999Ms, maxMs }: Percentiles): object {
-  const [p50, p99, p999, max] = [p50Ms, p99Ms, p999Ms, maxMs].map(durationText)
+  const [p50, p99, p999, max] = [p50Ms, p99Ms, p999Ms, maxMs].map(ms =>
+    ms === 0 ? '-' : durationText(ms),
+  )
   return { p50, p99, 'p99.9': p999, max }
 }
 

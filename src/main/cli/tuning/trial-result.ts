@@ -2,6 +2,7 @@
 import type { Settings } from '../../config/settings.ts'
 import { type CpuByThread, cpuUseOf } from '../cpu-times.ts'
 import { type Figures, type NodeFigures, type Verdict, verdictOf } from './bottleneck.ts'
+import { type Capacity, capacityOf } from './capacity.ts'
 import { type Percentiles, percentilesOf, sum } from './latencies.ts'
 import type { LoadResult } from './load.ts'
 import type { CallKind } from './mix.ts'
@@ -14,6 +15,7 @@ import {
 } from './network-figures.ts'
 import type { RequestTally } from './node-meter.ts'
 import type { NodeResult } from './trial-node.ts'
+import type { WorkloadOptions } from './workload.ts'
 
 /** The parameters that may differ between the trials of one command. */
 export interface Trial {
@@ -28,7 +30,13 @@ export interface Trial {
 
 /** Rates, bytes and CPU times are those of all nodes together. The percentiles are of all calls. */
 export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percentiles, Verdict {
+  /** The members, and the stateless nodes beside them. */
   nodes: number
+  stateless: number
+  /** The mean batches and shards of an appended object; null without appends. */
+  object: { batches: number; shards: number } | null
+  /** The brokers that the members can serve; null unless stateless nodes have appended. */
+  capacity: Capacity | null
   /** The round trip between the nodes; null without --rtt. */
   rtt: RoundTrip | null
   /** The fixed rate that was asked for; null at full load. */
@@ -40,10 +48,12 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
    * until a consumer has its extent. Null without the flag.
    */
   waiting: (Percentiles & { perSecond: number }) | null
-  /** CPU time per call in microseconds: of all threads, and of the main threads alone. */
+  /** CPU time per call in microseconds: of all threads, and of the members' main threads alone. */
   cpuUs: number
   mainCpuUs: number
+  /** The members' part of `cpuUs`, and that of the stateless nodes. */
   cpuUsByThread: CpuByThread
+  statelessCpuUs: number
   /** Other programs took cores that the trial wanted. */
   wasBusy: boolean
   /** The trial wrote fewer rows than its memtables take under a long load. */
@@ -52,7 +62,7 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
   idleRetentionShare: number
   /** The highest p99 delay of the event loop among the nodes. */
   loopDelayP99Ms: number
-  /** A node's peak resident memory; for a short trial, with the memtables that are not filled. */
+  /** A member's peak resident memory; for a short trial, with the memtables that are not filled. */
   memoryBytes: number
   /** During the measurement: bytes of rows that were written, and of tables that flushes made. */
   rowBytes: number
@@ -66,14 +76,21 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
   figures: Figures
 }
 
-/** @param replicas how many nodes have each shard */
+interface Conditions {
+  /** How many members have each shard. */
+  readonly replicas: number
+  readonly workload: Pick<WorkloadOptions, 'sharedObjects'>
+  readonly network: NetworkUse | undefined
+}
+
 export function resultOf(
   trial: Trial,
   nodes: readonly NodeResult[],
-  replicas: number,
-  network?: NetworkUse,
+  { replicas, workload: { sharedObjects = false }, network }: Conditions,
 ): TrialResult {
   const { settings, threads, rate = null } = trial
+  const members = nodes.filter(node => !node.figures.isStateless)
+  const stateless = nodes.length - members.length
   const loads = nodes.flatMap(node => node.loads)
   const calls = loads[0].calls.map(({ kind }, i) => {
     const own = loads.map(load => load.calls[i])
@@ -81,15 +98,17 @@ export function resultOf(
     return { kind, perSecond, ...percentilesOf(own.map(one => one.latencies)) }
   })
   const callsPerSecond = sum(calls.map(one => one.perSecond))
-  const retentions = calls.find(({ kind }) => kind === 'retention')?.perSecond ?? 0
+  const rateOf = (kind: CallKind): number => calls.find(one => one.kind === kind)?.perSecond ?? 0
   const idleRetentions = sum(loads.map(load => load.idleRetentionsPerSecond))
-  const cpu = cpuUseOf(
-    nodes.map(node => (network ? withoutRelays(node.cpu, network.cpu) : node.cpu)),
-    Math.max(1, callsPerSecond),
+  const [cpu, ofMembers] = [nodes, members].map(some =>
+    cpuUseOf(
+      some.map(node => (network ? withoutRelays(node.cpu, network.cpu) : node.cpu)),
+      Math.max(1, callsPerSecond),
+    ),
   )
   const rowBytes = sum(nodes.map(node => node.rowBytes))
   // The memtables of a long load on one node (docs/run/sizing.md), and the rows that it has got.
-  const held = replicas / nodes.length
+  const held = replicas / members.length
   const roomBytes = (2 * Math.ceil(held * settings.shards) + 3) * settings.memtableBytesMax
   const unfilledBytes = rowBytes > 0 ? Math.max(0, Math.round(roomBytes - held * rowBytes)) : 0
   const rtt = network ? roundTripOf(network) : null
@@ -99,7 +118,7 @@ export function resultOf(
       ...led,
       callsPerSecond: sum(loads.map(load => load.perSecondByShard[led.shard])),
     })),
-    ...(rtt && replicas > 1 && { network: networkWaitOf(node, rtt) }),
+    ...(rtt && (replicas > 1 || stateless > 0) && { network: networkWaitOf(node, rtt) }),
   })
   const figures = { nodes: nodes.map(figuresOf), coresBusy: cpu.coresBusy }
   const counts = { threads, ioThreads: settings.ioThreads.max, cores: nodes[0].cpu.cores }
@@ -108,7 +127,8 @@ export function resultOf(
     settings: { ...settings, workers: Math.min(settings.workers, settings.shards) },
     ...{
       threads,
-      nodes: nodes.length,
+      nodes: members.length,
+      stateless,
       rtt,
       rate,
       callsPerSecond,
@@ -116,16 +136,29 @@ export function resultOf(
       waiting: waitingOf(loads),
     },
     ...percentilesOf(loads.flatMap(load => load.calls.map(one => one.latencies))),
-    ...{ cpuUs: cpu.allUs, mainCpuUs: cpu.byThread.main, cpuUsByThread: cpu.byThread },
+    object: meanObjectOf(loads),
+    capacity:
+      stateless > 0
+        ? capacityOf(members, rateOf('append'), sharedObjects ? 1 : settings.shards)
+        : null,
+    ...{ cpuUs: cpu.allUs, mainCpuUs: ofMembers.byThread.main, cpuUsByThread: ofMembers.byThread },
+    statelessCpuUs: cpu.allUs - ofMembers.allUs,
     ...{ wasBusy: cpu.wasBusy, isShort: unfilledBytes > 0 },
-    idleRetentionShare: idleRetentions / (Math.max(retentions, idleRetentions) || 1),
+    idleRetentionShare: idleRetentions / (Math.max(rateOf('retention'), idleRetentions) || 1),
     loopDelayP99Ms: Math.max(...nodes.map(node => node.loopDelayP99Ms)),
-    memoryBytes: Math.max(...nodes.map(node => node.peakMemoryBytes)) + unfilledBytes,
+    memoryBytes: Math.max(...members.map(node => node.peakMemoryBytes)) + unfilledBytes,
     ...{ rowBytes, flushedBytes: sum(nodes.map(node => node.flushedBytes)) },
     bucketRequests: requestsOf(nodes),
-    ...verdictOf({ figures, callsPerSecond, rate, ...counts }),
+    ...verdictOf({ figures, callsPerSecond, rate, sharedObjects, ...counts }),
     figures,
   }
+}
+
+function meanObjectOf(loads: readonly LoadResult[]): TrialResult['object'] {
+  const [objects, batches, commits] = (['objects', 'batches', 'commits'] as const).map(name =>
+    sum(loads.map(({ appended }) => appended[name])),
+  )
+  return objects === 0 ? null : { batches: batches / objects, shards: commits / objects }
 }
 
 function waitingOf(loads: readonly LoadResult[]): TrialResult['waiting'] {

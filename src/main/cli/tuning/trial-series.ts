@@ -9,6 +9,12 @@ export class TrialSeries {
   readonly finished: (TrialResult & { label: string })[] = []
   /** The label of the trial that has ended the series early. */
   failedTrial: string | undefined
+  readonly #batches: number
+
+  /** @param batches the batches of an object, if the user has asked for a number */
+  constructor(batches = 0) {
+    this.#batches = batches
+  }
 
   /**
    * @param label says what sets the trial apart, as in "workers 2"
@@ -30,7 +36,9 @@ export class TrialSeries {
   withCaveats(setUp: string): string {
     const failure = this.failedTrial && `The results end before ${this.#failedName()}.`
     const idle = this.#idleRetention()
-    return [setUp, failure, idle && `Retention ${idle}.`].filter(Boolean).join('\n')
+    return [setUp, failure, idle && `Retention ${idle}.`, this.#smallObjects()]
+      .filter(Boolean)
+      .join('\n')
   }
 
   /** Warns on stderr, so that the users of --json see it too. */
@@ -41,6 +49,13 @@ export class TrialSeries {
       `retention ${idle}, so the rates are too high; give commit or append more weight in --mix, ` +
         'or raise --extents',
     )
+  }
+
+  #smallObjects(): string | undefined {
+    const means = this.finished.flatMap(({ object }) => object?.batches ?? [])
+    const least = Math.round(Math.min(...means))
+    if (least >= this.#batches) return undefined
+    return `A trial had partitions for only ${least} of these batches: raise --partitions.`
   }
 
   #failedName(): string {

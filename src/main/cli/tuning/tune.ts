@@ -50,7 +50,7 @@ export async function tune(flags: TuneFlags): Promise<void> {
   const { checks, checksText } = checksOf(request)
   const trials = setUpText(request, flags.rate === undefined ? undefined : [flags.rate])
   expectPageWritable(flags.html)
-  const series = new TrialSeries()
+  const series = new TrialSeries(request.workload.batches)
   const result = await sweepWithProgress(request, plan, flags, series).catch(error => {
     if (series.finished.length > 0) printUnfinished(series, request, flags, trials)
     throw error
@@ -118,6 +118,7 @@ function planOf(request: Request, flags: TuneFlags): Plan {
   const available = Math.min(totalmem(), process.constrainedMemory() || totalmem())
   return {
     ...rulesOf(request, flags),
+    sharedObjects: request.workload.sharedObjects,
     ...{ rounds, partitions, memoryBytesMax: flags.memory ?? available / 2 },
     names: TUNED.filter(name => only.includes(name) || name in flags),
     cores: availableParallelism(),

@@ -19,36 +19,49 @@ export interface Rules {
   readonly lists: Partial<Record<Name, readonly number[]>>
   /** The members of the cluster that the advice is for. */
   readonly nodes: number
+  readonly sharedObjects?: boolean | undefined
   /** The sizes that a broker derives from its memory, for a number of shards. */
   readonly sizedByBroker: (shards: number) => Partial<Tuned>
 }
 
-/** Each worker of each node should lead a shard (docs/run/sizing.md). */
-export function workersMax(shards: number, nodes: number): number {
-  return Math.max(1, Math.floor(shards / nodes))
+/**
+ * Each worker of each node should lead a shard (docs/run/sizing.md). Shared objects make shards
+ * expensive, so with them a worker may have only a shard that it follows.
+ */
+export function workersMax(shards: number, { nodes, sharedObjects }: Rules): number {
+  return sharedObjects ? shards : Math.max(1, Math.floor(shards / nodes))
+}
+
+/** A split cannot be undone, and idle workers take memory, so only a measured gain raises these. */
+export function needsGain(name: Name, value: number | string, { start }: Rules): boolean {
+  return (name === 'shards' || name === 'workers') && Number(value) > start[name]
 }
 
 /** The rule that the numbers of shards and workers break; empty if they break none. */
-export function brokenRule({ shards, workers }: Tuned, { nodes }: Rules): string {
-  if (shards < nodes) return 'leaves a node without a shard to lead'
-  return workers > workersMax(shards, nodes) ? 'leaves a worker without a shard to lead' : ''
+export function brokenRule({ shards, workers }: Tuned, rules: Rules): string {
+  if (shards < rules.nodes) return 'leaves a node without a shard to lead'
+  return workers > workersMax(shards, rules) ? 'leaves a worker without a shard to lead' : ''
 }
 
 /** The config's settings with changes. Another number of shards takes its dependants along. */
 export function settled(changes: Partial<Tuned>, rules: Rules): Tuned {
-  const { start, nodes } = rules
+  const { start } = rules
   const { shards = start.shards } = changes
-  const most = shards === start.shards ? start.workers : workersMax(shards, nodes)
+  const most = shards === start.shards ? start.workers : workersMax(shards, rules)
   const workers = Math.min(start.workers, most)
   return { ...start, ...rules.sizedByBroker(shards), workers, ...changes }
 }
 
-/** Where a list lacks the config's value, the sweep begins with its first that keeps the rules. */
+/**
+ * Where a list lacks the config's value, the sweep begins with its first that keeps the rules. A
+ * list with more shards or workers than the config has must beat the config's value instead.
+ */
 export function firstChanges(rules: Rules): Partial<Tuned> {
   const changes: Partial<Tuned> = {}
   for (const name of ['threads', 'shards', 'workers'] as const) {
     const list = rules.lists[name]
     if (list === undefined || list.includes(settled(changes, rules)[name])) continue
+    if (list.some(value => needsGain(name, value, rules))) continue
     const keepsRules = (value: number): boolean =>
       !brokenRule(settled({ ...changes, [name]: value }, rules), rules)
     changes[name] = list.find(keepsRules) ?? list[0]

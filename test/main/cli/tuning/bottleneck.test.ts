@@ -135,3 +135,22 @@ test('no advice leads to more threads of a kind than there are cores', () => {
     assert.match(withFewer, /a machine with more cores/)
   }
 })
+
+test("the members' main threads are told apart from those of stateless nodes", () => {
+  const broker = { isStateless: true as const, shards: [] }
+  const shared = { sharedObjects: true }
+  assert.match(
+    findings([{ mainBusy: 0.9 }, { mainBusy: 0.6 }, broker], shared).join(),
+    /^members' main threads@1: .* 90 %, 60 % of .* More workers do not help\. .* --shards 2\.$/,
+  )
+  assert.match(
+    findings([{}, {}, { ...broker, mainBusy: 0.9 }], shared).join(),
+    /^stateless nodes@3: .* 90 % .* Raise --stateless/,
+  )
+})
+
+test('with shared objects, a full worker is no advice for more shards', () => {
+  const full = { workersBusy: [0.95], shards: shardsOf(500) }
+  assert.match(findings(full, { sharedObjects: true })[0], /adds a commit .* Compare them first/)
+  assert.match(findings([full, full], { sharedObjects: true })[0], /Raise workers\.$/)
+})

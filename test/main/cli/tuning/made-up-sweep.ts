@@ -18,11 +18,12 @@ export const START: Tuned = {
   ...{ blockCacheBytesMax: 64 * MIB, cacheBytesMax: 4096 * MIB, readPath: 'auto' },
 }
 export const NODE_CONFIG: Advised = { isBroker: false, settings: allSettings({}) }
-const RESULT: TrialResult = {
+export const RESULT: TrialResult = {
   ...{ callsPerSecond: 1000, calls: [], cpuUs: 40, mainCpuUs: 10, loopDelayP99Ms: 1 },
   ...{ memoryBytes: 100, rowBytes: 1, flushedBytes: 1, wasBusy: false, isShort: false },
   ...{ settings: allSettings({}), threads: 0, nodes: 1, rate: null, p50Ms: 1, p99Ms: 2 },
   ...{ p999Ms: 3, maxMs: 4, rtt: null, waiting: null, idleRetentionShare: 0 },
+  ...{ stateless: 0, statelessCpuUs: 0, object: null, capacity: null },
   cpuUsByThread: { callers: 0, main: 10, workers: 20, rest: 10 },
   bottleneck: { part: 'disk', nodeId: 1, figure: 'It is slow.', advice: 'Replace it.' },
   ...{ otherLimits: [], bucketRequests: [], figures: { nodes: [], coresBusy: 0.5 } },

@@ -128,7 +128,7 @@ test('no advice leaves a node or a worker without a shard to lead', async () => 
 })
 
 test('a list begins with its first value that keeps the rules, and a wrong one is no advice', async () => {
-  const plan: Partial<Plan> = { start: { ...START, shards: 3, workers: 1 }, nodes: 3 }
+  const plan: Partial<Plan> = { start: { ...START, workers: 1 }, nodes: 3 }
   const withShards = (shards: number[]) => sweepOf(() => ({}), { ...plan, lists: { shards } })
   assert.deepEqual((await withShards([1, 4, 6])).changes, { shards: 4 })
   assert.equal(
@@ -137,11 +137,37 @@ test('a list begins with its first value that keeps the rules, and a wrong one i
   )
 })
 
-test('a config with fewer shards than nodes is told so, although nothing is faster', async () => {
-  const start = { ...START, shards: 1, workers: 1 }
-  const { changes, curves } = await sweepOf(() => ({}), { start, nodes: 3, names: ['shards'] })
-  assert.deepEqual(changes, { shards: 3 })
-  assert.equal(curves[0].why, '1 leaves a node without a shard to lead')
+test('more shards or workers are advised only for a gain over those of the config', async () => {
+  const start = { ...START, shards: 2, workers: 1 }
+  const plans: Partial<Plan>[] = [
+    { nodes: 3 },
+    { lists: { shards: [16] } },
+    { lists: { shards: [1, 16] } },
+    { lists: { workers: [2] } },
+    { memoryBytesMax: 60 },
+  ]
+  const level = ({ shards }: Tuned) => ({
+    callsPerSecond: shards === 1 ? 500 : 1000,
+    memoryBytes: shards === 4 ? 50 : 100,
+  })
+  for (const plan of plans) {
+    assert.deepEqual((await sweepOf(level, { start, ...plan })).changes, {}, JSON.stringify(plan))
+  }
+  const plan = { start, lists: { shards: [16] } }
+  const gaining = await sweepOf(({ shards }) => ({ callsPerSecond: shards }), plan)
+  assert.deepEqual(gaining.changes, { shards: 16 })
+  const shrinking = ({ shards }: Tuned) => {
+    return { callsPerSecond: shards, object: { batches: 400 / shards, shards: 1 } }
+  }
+  assert.deepEqual((await sweepOf(shrinking, plan)).changes, {})
+})
+
+test('with shared objects, a member may have more workers than it leads shards', async () => {
+  const { changes } = await sweepOf(
+    ({ shards, workers }) => ({ callsPerSecond: workers / shards }),
+    { start: { ...START, workers: 1 }, nodes: 3, sharedObjects: true },
+  )
+  assert.deepEqual(changes, { shards: 3, workers: 2 })
 })
 
 test('on many cores no number of workers is the same trial as another', async () => {

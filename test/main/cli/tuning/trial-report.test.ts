@@ -1,9 +1,17 @@
-/** Goal: a result names the settings that a user has to know, and its page keeps all of them. */
+/** Goal: a result names the settings that a user has to know, and only figures that it has. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allSettingsText, settingsText } from '../../../../src/main/cli/tuning/trial-report.ts'
+import { benchPage, benchParagraphs } from '../../../../src/main/cli/tuning/bench-report.ts'
+import { capacityOf } from '../../../../src/main/cli/tuning/capacity.ts'
+import { percentilesOf } from '../../../../src/main/cli/tuning/latencies.ts'
+import {
+  allSettingsText,
+  settingsText,
+  verdictText,
+} from '../../../../src/main/cli/tuning/trial-report.ts'
 import type { TrialResult } from '../../../../src/main/cli/tuning/trial-result.ts'
 import { allSettings, type Settings } from '../../../../src/main/config/settings.ts'
+import { RESULT } from './made-up-sweep.ts'
 
 function resultWith(changes: Partial<Settings>): TrialResult {
   const settings = allSettings({ overload: 'wait', ...changes })
@@ -28,4 +36,36 @@ test('a page gets every setting', () => {
   for (const name of Object.keys(result.settings)) {
     assert.ok(allSettingsText(result).includes(` ${name} `), name)
   }
+})
+
+test('a kind of call that was never made has no latency, and no chart', () => {
+  const calls: TrialResult['calls'] = [
+    { ...RESULT, kind: 'lookup', perSecond: 10 },
+    { ...percentilesOf([]), kind: 'commit', perSecond: 0 },
+  ]
+  const trials = [10, 20].map(rate => ({ ...RESULT, calls, rate }))
+  assert.match(benchParagraphs(trials, false).join('\n'), /\ncommit +0 +- +- +- +-\n/)
+  assert.equal(benchPage(trials, '').match(/data-chart="/g)?.length, 1)
+})
+
+test('the capacity follows from the busiest thread of any member', () => {
+  const member = (main: number, workers: number) => {
+    return { cpu: { all: 300_000, main, workers }, figures: { workersBusy: [0.5, 0.125] } }
+  }
+  const members = [member(100_000, 50_000), member(60_000, 50_000)]
+  const capacity = capacityOf(members, 16, 1)
+  assert.deepEqual(capacity, {
+    ...{ brokers: 40, limitedBy: 'main thread', memberCores: 3 },
+    ...{ objectsPerSecond: 4, mainUsPerObject: 10_000 },
+  })
+  assert.equal(capacityOf(members, 16, 8)?.brokers, 5)
+  assert.equal(capacityOf(members, 0, 1), null)
+  const byWorker = capacityOf([member(10_000, 250_000)], 16, 1)
+  assert.deepEqual([byWorker?.brokers, byWorker?.limitedBy], [20, 'worker'])
+
+  const calls = [{ ...RESULT, kind: 'append' as const, perSecond: RESULT.callsPerSecond / 2 }]
+  const textAt = (rate: number | null) =>
+    verdictText({ ...RESULT, stateless: 4, calls, capacity, rate })
+  assert.match(textAt(32), /\nCapacity: about 40 brokers .* computed/)
+  for (const rate of [null, 1000]) assert.match(textAt(rate), /at most 40 .*--rate\s+32,/s)
 })

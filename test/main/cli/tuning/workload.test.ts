@@ -6,7 +6,13 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { after, type TestContext, test } from 'node:test'
-import { ExtentColumns, type FetchPlan, Metastore, MetastoreError } from '../../../../src/index.ts'
+import {
+  ExtentColumns,
+  type FetchPlan,
+  type FetchRequest,
+  Metastore,
+  MetastoreError,
+} from '../../../../src/index.ts'
 import { sum } from '../../../../src/main/cli/tuning/latencies.ts'
 import { CALL_KINDS, type CallKind, mixOfMetrics } from '../../../../src/main/cli/tuning/mix.ts'
 import {
@@ -52,6 +58,8 @@ test('the mix of metrics counts rows, and names the calls that it leaves out', a
     },
     leftOut: { listPartitions: 1 },
     withoutRows: [],
+    batches: workload.appended.batches,
+    sharedObjects: false,
   })
   const old = mixOfMetrics(metrics.replace(/^waymark_call_rows_total.*/gm, ''))
   assert.equal(old.mix.lookup, 3)
@@ -122,6 +130,35 @@ test('without leaders, each node has partitions of every shard, and none shares 
   )
   expectPartitionsForAll({ ...cluster, threads: 0 }, 30, 1)
   assert.throws(() => expectPartitionsForAll({ ...cluster, threads: 0 }, 20, 1), /--partitions/)
+})
+
+test('with shared objects, each object and each consumer spans the shards', async t => {
+  const own = { ...options, dataDir: `${dataDir}/shared`, objectStore: 'memory:shared' }
+  await using sharing = await Metastore.open({ ...own, sharedObjects: true })
+  const seat = { nodes: 16, leaderless: true, sharedObjects: true }
+  const dealt = Array.from({ length: 16 }, (_, i) =>
+    partitionsOf({ ...seat, nodeId: i + 1, thread: 0, threads: 1 }, 1000, 8),
+  )
+  assert.deepEqual(
+    dealt.flat(2).sort((a, b) => a - b),
+    [...Array(1000).keys()],
+  )
+
+  await sharing.metrics()
+  const calls = new Workload(sharing, 1000, 0, 1, { ...seat, batches: 60, waiting: 96 })
+  await Promise.all([calls.append(), calls.append()])
+  assert.deepEqual(calls.appended, { objects: 2, batches: 120, commits: 16 })
+  const { batches, sharedObjects, leftOut } = mixOfMetrics(await sharing.metrics())
+  assert.deepEqual([batches, sharedObjects, leftOut], [60, true, {}])
+
+  const spans: number[] = []
+  t.mock.method(sharing, 'planFetch', (requests: FetchRequest[]) => {
+    spans.push(new Set(requests.map(one => sharing.shardOf(one.topicPartition))).size)
+    return new Promise(() => {})
+  })
+  calls.startConsumers()
+  // Ten random partitions are in 5.9 of eight shards.
+  assert.ok(sum(spans) / spans.length > 5, `${spans}`)
 })
 
 /** A workload on a new store, whose only partition has ten extents. */
