@@ -10,7 +10,14 @@ import { CPU_US } from '../harness/counts.ts'
 import type { Case } from '../harness/measure.ts'
 import { BASELINE } from '../harness/targets.ts'
 import { runLoad } from '../store/cluster/timed-load.ts'
-import { type AppendContext, cpuTarget, newGroups, roundsOf } from './context.ts'
+import {
+  type AppendContext,
+  cpuTarget,
+  newGroups,
+  type Rounds,
+  roundsOf,
+  type TimedRun,
+} from './context.ts'
 import type { LogStore } from './log-store.ts'
 import { callOf, Writer } from './writers.ts'
 
@@ -31,7 +38,7 @@ const SMALL_CALLERS = 4
 const SMALL_PAIRS = 500
 
 /** One caller makes too few calls to warm up V8, so its case is not the first. */
-const APPENDS = {
+export const APPENDS = {
   '5 batches': NARROW,
   '5 batches with producers': { ...NARROW, hasProducers: true },
   '5 batches, one caller': { ...NARROW, callers: 1 },
@@ -65,11 +72,12 @@ export async function runProducers(context: AppendContext): Promise<void> {
   }
 }
 
-async function appendRounds(
-  { isSmall, roundMs }: AppendContext,
+export async function appendRounds(
+  run: TimedRun,
   store: LogStore,
   { width, callers, hasProducers, pairs, isShared }: Shape,
-): Promise<Omit<Case, 'workload' | 'variant'>> {
+): Promise<Rounds> {
+  const { isSmall, roundMs } = run
   const inFlight = isSmall ? Math.min(callers, SMALL_CALLERS) : callers
   const groups = await newGroups(store, isShared ? 1 : inFlight, width)
   const producers = pairs === undefined ? inFlight : (isSmall ? SMALL_PAIRS : pairs) / width
@@ -79,7 +87,7 @@ async function appendRounds(
     { length: inFlight },
     (_, i) => new Writer(store.calls, groups[i % groups.length], idsOf(i)),
   )
-  const rounds = roundsOf(store, async answers => {
+  const rounds = roundsOf(run, store, async answers => {
     const load = { inFlight, durationMs: roundMs }
     const report = await runLoad(load, answers, callOf(writers, answers))
     await store.settle()

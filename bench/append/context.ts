@@ -11,11 +11,18 @@ import type { LogStore } from './log-store.ts'
 import { POSTGRES } from './postgres.ts'
 import { Group } from './writers.ts'
 
-export interface AppendContext extends Run {
+export interface TimedRun extends Run {
+  readonly roundMs: number
+  /** The rounds before those that count. Default: 1. */
+  readonly warmUps?: number
+}
+
+export interface AppendContext extends TimedRun {
   /** Waymark is the first. */
   readonly stores: readonly LogStore[]
-  readonly roundMs: number
 }
+
+export type Rounds = Omit<Case, 'workload' | 'variant'>
 
 let usedPartitions = 0
 
@@ -34,21 +41,25 @@ export function cpuTarget({ name }: LogStore, aim: number): Target[] | undefined
 }
 
 /**
- * A round that does not count warms up. The CPU time is that of this process and of the store's
- * server for all of `load`, which may go on after its last call.
+ * The CPU time is that of this process and of the store's other processes for all of `load`, which
+ * may go on after its last call.
  */
 export function roundsOf(
+  { warmUps = 1 }: TimedRun,
   store: LogStore,
   load: (answers: Answers) => Promise<LoadReport>,
 ): Pick<Case, 'store' | 'prepare' | 'run'> {
-  const cpuUs = (): number => store.serverCpuUs() + ownCountsWithCpu()[CPU_US]
+  const cpuUs = async (): Promise<number> =>
+    (await store.serverCpuUs()) + ownCountsWithCpu()[CPU_US]
   return {
     store: store.name,
-    prepare: round => round === 0 && load(new Answers()),
+    async prepare(round) {
+      for (let i = 0; round === 0 && i < warmUps; i++) await load(new Answers())
+    },
     async run(answers) {
-      const before = cpuUs()
+      const before = await cpuUs()
       const report = await load(answers)
-      return { ...roundOf([{ ...report, cpuUs: cpuUs() - before }]), answers }
+      return { ...roundOf([{ ...report, cpuUs: (await cpuUs()) - before }]), answers }
     },
   }
 }

@@ -9,7 +9,14 @@ import { Answers } from '../harness/answers.ts'
 import type { Case } from '../harness/measure.ts'
 import { Random } from '../harness/random.ts'
 import { runLoad } from '../store/cluster/timed-load.ts'
-import { type AppendContext, cpuTarget, newGroups, roundsOf } from './context.ts'
+import {
+  type AppendContext,
+  cpuTarget,
+  newGroups,
+  type Rounds,
+  roundsOf,
+  type TimedRun,
+} from './context.ts'
 import type { LogCalls, LogStore } from './log-store.ts'
 import { BATCH_BYTES, BATCH_RECORDS, type Group, Writer } from './writers.ts'
 
@@ -31,7 +38,7 @@ interface Shape {
 const NARROW: Shape = { callers: 64, width: 10, maxBytes: 4 * BATCH_BYTES }
 const KAFKA = { callers: 64, maxBytes: PARTITION_BYTES }
 
-const FETCHES: Record<string, Shape> = {
+export const FETCHES: Record<string, Shape> = {
   'the newest extents': NARROW,
   'the newest extents, one caller': { ...NARROW, callers: 1 },
   '1000 partitions, 5 with news': { ...KAFKA, width: 1000, newsEvery: 200 },
@@ -40,18 +47,30 @@ const FETCHES: Record<string, Shape> = {
 }
 
 export async function runFetches(context: AppendContext): Promise<void> {
-  const [groupCount, length] = context.isSmall ? [2, 36] : [20, 100]
-  const filled: Consumers[] = []
-  for (const store of context.stores) {
-    filled.push(new Consumers(store.calls, await fill(store, groupCount, length), length))
-  }
+  const filled: ((shape: Shape) => Rounds)[] = []
+  for (const store of context.stores) filled.push(await fillForFetches(context, store))
   for (const [variant, shape] of Object.entries(FETCHES)) {
-    const load = { inFlight: shape.callers, durationMs: context.roundMs }
     const caseOf = (store: LogStore, i: number): Case => ({
-      ...{ workload: 'fetch', variant, unit: 'fetches', targets: cpuTarget(store, 0.05) },
-      ...roundsOf(store, answers => runLoad(load, answers, () => filled[i].fetch(shape, answers))),
+      ...{ workload: 'fetch', variant, targets: cpuTarget(store, 0.05) },
+      ...filled[i](shape),
     })
     await context.measure(...context.stores.map(caseOf))
+  }
+}
+
+/** Fills new partitions. @returns a function that gives the rounds of one kind of their fetches */
+export async function fillForFetches(
+  run: TimedRun,
+  store: LogStore,
+): Promise<(shape: Shape) => Rounds> {
+  const [groupCount, length] = run.isSmall ? [2, 36] : [20, 100]
+  const consumers = new Consumers(store.calls, await fill(store, groupCount, length), length)
+  return shape => {
+    const load = { inFlight: shape.callers, durationMs: run.roundMs }
+    const rounds = roundsOf(run, store, answers =>
+      runLoad(load, answers, () => consumers.fetch(shape, answers)),
+    )
+    return { ...rounds, unit: 'fetches' }
   }
 }
 

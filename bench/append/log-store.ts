@@ -1,11 +1,15 @@
 /** The calls that the suite `append` compares, and Waymark's side of them. */
 import { join } from 'node:path'
 import type { TopicPartition } from '../../src/index.ts'
+import { SHARDS_DEFAULT } from '../../src/main/options/options.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { Metastore } from '../harness/measured-store.ts'
 import { settle } from '../scale/background.ts'
 
-export type LogCalls = Pick<Metastore, 'newObjectId' | 'append' | 'planFetch'>
+export interface LogCalls extends Pick<Metastore, 'newObjectId' | 'append' | 'planFetch'> {
+  /** A store of several shards needs this call in place of newObjectId(). */
+  readonly sharedIdFor?: Metastore['newSharedObjectId']
+}
 
 export interface LogStore extends AsyncDisposable {
   readonly name: string
@@ -15,21 +19,33 @@ export interface LogStore extends AsyncDisposable {
   /** Waits for the background work that counts as part of the appends so far. */
   settle(): Promise<void>
   /** The CPU time so far of the store's other processes, in microseconds. */
-  serverCpuUs(): number
+  serverCpuUs(): number | Promise<number>
 }
 
-export const WAYMARK_SETTINGS = "one shard, overload 'wait'"
+export function sharingCalls(store: Metastore): LogCalls {
+  return {
+    newObjectId: store.newObjectId.bind(store),
+    sharedIdFor: store.newSharedObjectId.bind(store),
+    append: store.append.bind(store),
+    planFetch: store.planFetch.bind(store),
+  }
+}
 
-export async function openWaymark(directory: string): Promise<LogStore> {
+/** A single node. With several shards, its objects are shared. */
+export async function openWaymark(
+  directory: string,
+  shards: number = SHARDS_DEFAULT,
+): Promise<LogStore> {
   const store = await Metastore.open({
     dataDir: join(directory, 'data'),
     objectStore: `file:${join(directory, 'bucket')}`,
-    shards: 1,
+    shards,
+    sharedObjects: shards > 1,
     overload: 'wait',
   })
   return {
     name: WAYMARK,
-    calls: store,
+    calls: shards > 1 ? sharingCalls(store) : store,
     createPartitions: async () => {},
     settle: () => settle(store),
     serverCpuUs: () => 0,

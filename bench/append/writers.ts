@@ -54,7 +54,8 @@ export class Writer {
     const [number, turns] = [this.#appends++, this.#producerIds.length || 1]
     const id = this.#producerIds.at(number % turns)
     const sequence = Math.floor(number / turns) * BATCH_RECORDS
-    const objectId = await this.#calls.newObjectId(partitions[0])
+    const objectId = await (this.#calls.sharedIdFor?.(partitions) ??
+      this.#calls.newObjectId(partitions[0]))
     const batches = partitions.map((topicPartition, i) => ({
       topicPartition,
       recordCount: BATCH_RECORDS,

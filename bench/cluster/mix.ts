@@ -32,7 +32,8 @@ export function mixCases({ directory }: Run, extents: number, durationMs: number
   }))
 }
 
-async function trial(args: readonly string[]): Promise<TrialResult> {
+/** @param args the flags of `waymark bench` */
+export async function trial(args: readonly string[]): Promise<TrialResult> {
   const child = spawn(process.execPath, [COMMAND, 'bench', '--json', ...args])
   const [json, errors, [code]] = await Promise.all([
     text(child.stdout),

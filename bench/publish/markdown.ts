@@ -19,9 +19,11 @@ export function table(head: readonly Cell[], rows: readonly (readonly Cell[])[])
     .join('\n')
 }
 
-export function command({ head: { run, version }, usualVersion }: RunResults): string {
+export function command({ head: { run, version, machine }, usual }: RunResults): string {
   const lines = ['```sh', `npm run bench -- ${RUNS[run]}`, '```'].join('\n')
-  const note = version === usualVersion ? '' : `This command measured version ${version}:\n\n`
+  const place = machine === usual.machine ? '' : ` on ${machine}`
+  const isUsual = version === usual.version && place === ''
+  const note = isUsual ? '' : `This command measured version ${version}${place}:\n\n`
   return `${note}<!-- not run: it takes minutes -->\n${lines}`
 }
 

@@ -19,7 +19,8 @@ export const BLOCKS: Blocks = {
   'set-up'(results) {
     const heads = Object.values(results).map(({ head }) => head)
     const peers = heads.flatMap(({ peers }) => Object.entries(peers).map(peer => peer.join(' ')))
-    return `All figures are from ${heads[0].machine}. They are of Waymark ${results.store.usualVersion}, unless their command names another version. The other programs are ${[...new Set(peers)].join(', ')}.`
+    const { version, machine } = results.store.usual
+    return `Unless their command says otherwise, the figures are of Waymark ${version} on ${machine}. The other programs are ${[...new Set(peers)].join(', ')}.`
   },
 }
 

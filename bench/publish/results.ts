@@ -17,10 +17,13 @@ const FIELDS = [
 /** The record keeps only the rate and the CPU time from `byRound`. */
 export type Kept = Pick<Figure, (typeof FIELDS)[number] | 'byRound'>
 
-interface Head {
-  readonly run: RunName
+interface Origin {
   readonly version: string
   readonly machine: string
+}
+
+interface Head extends Origin {
+  readonly run: RunName
   /** The versions of the peers, by name. */
   readonly peers: Record<string, string>
 }
@@ -29,13 +32,13 @@ interface Head {
 export class RunResults {
   readonly head: Head
   readonly figures: Kept[]
-  /** The version that most runs have measured, which the manual names only once. */
-  readonly usualVersion: string
+  /** The version and the machine of most runs, which the manual names only once. */
+  readonly usual: Origin
 
-  constructor(head: Head, figures: Kept[], usualVersion: string = head.version) {
+  constructor(head: Head, figures: Kept[], usual: Origin = head) {
     this.head = head
     this.figures = figures
-    this.usualVersion = usualVersion
+    this.usual = usual
   }
 
   /** Waymark's figures of a workload, in the order of their measurement. */
@@ -107,23 +110,21 @@ export class Results {
   }
 
   /**
-   * The runs may be of several versions, because the manual names that of each.
-   * @throws Error for a missing run, or for runs of several machines
+   * The runs may be of several versions and machines, because the manual names those of each, and
+   * compares only figures of one run.
+   * @throws Error for a missing run
    */
   all(): AllResults {
-    const machineOf = (run: RunName): string => this.#runs.get(run)?.head.machine ?? 'not measured'
-    const machines = new Set(RUN_NAMES.map(machineOf))
-    if (machines.size === 1 && RUN_NAMES.every(run => this.#runs.has(run))) {
-      const runs = [...this.#runs.values()]
-      const usual = mostFrequent(runs.map(({ head }) => head.version))
-      return Object.fromEntries(
-        runs.map(({ head, figures }) => [head.run, new RunResults(head, figures, usual)]),
-      ) as AllResults
+    const missing = RUN_NAMES.filter(run => !this.#runs.has(run))
+    if (missing.length > 0) throw new Error(`${missing.join()}: not measured`)
+    const runs = RUN_NAMES.flatMap(run => this.#runs.get(run) ?? [])
+    const usual = {
+      version: mostFrequent(runs.map(({ head }) => head.version)),
+      machine: mostFrequent(runs.map(({ head }) => head.machine)),
     }
-    const lines = [...machines].map(
-      machine => `${RUN_NAMES.filter(run => machineOf(run) === machine).join()}: ${machine}`,
-    )
-    throw new Error(`all runs must be of one machine and Node version:\n${lines.join('\n')}`)
+    return Object.fromEntries(
+      runs.map(({ head, figures }) => [head.run, new RunResults(head, figures, usual)]),
+    ) as AllResults
   }
 
   toString(): string {

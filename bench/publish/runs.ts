@@ -1,6 +1,6 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
-  append: 'append --only append,fetch,leaderless,costs',
+  append: 'append --shards 1 --only append,fetch,leaderless,costs',
   leaderless: 'leaderless',
   scale:
     'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +

@@ -125,11 +125,18 @@ export const STORE_BLOCKS: Blocks = {
       name,
       ...[1, 256].flatMap(callers => {
         const figure = commitsOf(results, callers, store, way)
-        return [rough(figure.median), rough(detailOf(figure, STALL), 'ms')]
+        return [
+          rough(figure.median),
+          rough(cpuUs(figure), 'µs'),
+          rough(detailOf(figure, STALL), 'ms'),
+        ]
       }),
     ]
     return table(
-      ['store', 'commits per second, 1 caller', 'stall', 'with 256 callers', 'stall'],
+      [
+        ...['store', 'commits per second, 1 caller', 'CPU time', 'stall'],
+        ...['with 256 callers', 'CPU time', 'stall'],
+      ],
       [
         row('Waymark', WAYMARK),
         row('RocksDB', ROCKSDB, 'transactions'),
@@ -267,7 +274,7 @@ export const STORE_BLOCKS: Blocks = {
     const [callers, workers, main, rest] = timesOf(threadTimes(results)[1])
     const cores = Math.round((callers + workers + main + rest) / main)
     const commits = countText(Number((1e6 / main).toPrecision(2)))
-    return `By this model the main thread is full at about ${cores} cores, with ${commits} commits a second.`
+    return `By this model a single node's main thread is full at about ${cores} cores, with ${commits} commits a second.`
   },
 
   'extent sizes'({ tables }) {

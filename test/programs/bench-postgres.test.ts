@@ -101,7 +101,7 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
   })
 
   test('it answers as Waymark does, also when sequences wrap', async () => {
-    await using waymark = await openWaymark(directory)
+    await using waymark = await openWaymark(directory, 1)
     const partitions = await newTopic(2)
     const [theirs, ours] = [postgres, waymark].map(({ calls }) => playerOf(calls, partitions))
     const random = new Random(1)
@@ -163,10 +163,13 @@ test('the suite measures PostgreSQL beside Waymark, or says that it is missing',
   const { setUp, figures } = await benchSmall(['append'])
   const stores = whyMissing === undefined ? 2 : 1
   const cases = { append: 7 * stores, producers: 4, fetch: 5 * stores, leaderless: 2, costs: 6 }
-  assert.deepEqual(casesOf(figures), cases)
+  assert.deepEqual(casesOf(figures), { ...cases, setups: 2 * (stores + 1), members: 1 })
   assert.deepEqual(setUp.missing, whyMissing ? [{ name: POSTGRES, reason: whyMissing }] : [])
   for (const { workload, variant, checked, p50Us = 0, details = {} } of figures) {
-    assert.ok(checked > 0 && (p50Us > 0 || workload === 'costs') && details[CPU_US] > 0, variant)
+    assert.ok(details[CPU_US] > 0, variant)
+    // A trial of waymark bench checks its results in its own processes.
+    if (workload === 'members') continue
+    assert.ok(checked > 0 && (p50Us > 0 || workload === 'costs'), variant)
   }
   const [plain, few, many] = figures.slice(-3).map(({ details = {} }) => details)
   assert.ok(few['log bytes'] > plain['log bytes'] && many[PAIR_BYTES] > 0)

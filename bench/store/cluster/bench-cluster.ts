@@ -71,6 +71,10 @@ export class BenchCluster implements AsyncDisposable {
     return this.#ports.map((_, i) => i + 1)
   }
 
+  get members(): ClusterOptions['members'] {
+    return this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
+  }
+
   /** Starts a node's process; resolves when its member is open. */
   async open(nodeId: number): Promise<void> {
     const node = new NodeProcess()
@@ -85,7 +89,7 @@ export class BenchCluster implements AsyncDisposable {
 
   #options(nodeId: number): MetastoreOptions {
     const { cluster, ...settings } = this.#settings
-    const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
+    const { members } = this
     return {
       dataDir: join(this.#directory, `node-${nodeId}`),
       ...this.source,

@@ -3,10 +3,12 @@
  * itself. It is driven by the process that forked it, and ends with it.
  */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import { pollUntil } from '../../../src/main/base/waits.ts'
 import { NodeAppends } from '../../append/node-appends.ts'
 import { NodeLookups } from '../../cluster/node-lookups.ts'
 import { ownCountsWithCpu } from '../../harness/counts.ts'
 import { Metastore } from '../../harness/measured-store.ts'
+import { settle } from '../../scale/background.ts'
 import { SHARDS } from '../support/stores.ts'
 import { NodeFlow } from './node-flow.ts'
 import { NodeLoads, type Share } from './node-loads.ts'
@@ -90,6 +92,9 @@ const HANDLERS: Handlers = {
     opened().flow = new NodeFlow(store, share, ask)
   },
   flush: () => opened().store.flush(),
+  settle: () => settle(opened().store),
+  awaitSharing: () =>
+    pollUntil(() => opened().store.sharesObjects, { everyMs: 50, timeoutMs: 60_000 }),
   flowReport: async () => {
     const { flow } = opened()
     if (flow === undefined) throw new Error('nothing flows')

@@ -42,6 +42,10 @@ export interface NodeRequests {
   beginFlow: { ask: FlowSettings; answer: unknown }
   /** What was acknowledged before is in tables, and a restore finds them. */
   flush: { ask: undefined; answer: unknown }
+  /** Flushes, and resolves when this node has no compaction left. */
+  settle: { ask: undefined; answer: unknown }
+  /** Resolves when the cluster has the data format of shared objects. */
+  awaitSharing: { ask: undefined; answer: unknown }
   flowReport: { ask: undefined; answer: FlowReport }
   /** CPU time of the process so far, in microseconds. */
   cpuUs: { ask: undefined; answer: number }

@@ -1,5 +1,5 @@
 /**
- * Goal: the manual's figures are the recorded measurements, all of one machine, with versions.
+ * Goal: the manual's figures are the recorded measurements, with their machines and versions.
  * Method: writes the figures into the pages again, and gives the writer faulty records.
  */
 import assert from 'node:assert/strict'
@@ -29,18 +29,23 @@ test('the pages show the recorded figures, each block once', () => {
   assert.equal(new Results(recorded).toString(), recorded)
 })
 
-test('no page is written from runs of two machines, or without a run', () => {
+test('a run of another machine says so, and no page is written without a run', () => {
   const mixed = recorded.replace(/("run":"cold",.*"machine":)"[^"]*"/, '$1"an abacus"')
-  assert.throws(() => new Results(mixed).all(), /one machine .*:[\s\S]*\ncold: an abacus/)
+  const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
+  assert.match(page, / on an abacus:\n\n.*\n.*\nnpm run bench -- cold /)
   assert.throws(() => new Results('').all(), /scale,sustained,store,.*: not measured/)
 })
 
 test('the page names the usual version once, and that of each other run', () => {
-  const same = new Results(recorded.replace(/"version":"[^"]*"/g, '"version":"0.0.2"')).all()
+  const ofOneMachine = recorded.replace(/"machine":"[^"]*"/g, '"machine":"an abacus"')
+  const same = new Results(ofOneMachine.replace(/"version":"[^"]*"/g, '"version":"0.0.2"')).all()
   assert.equal(withFigures(read('docs/run/benchmarks.md'), same).split('0.0.2').length, 2)
   // The figures of the run `tables` are sizes of formats, on another page.
   for (const run of RUN_NAMES.filter(name => name !== 'tables')) {
-    const mixed = recorded.replace(new RegExp(`("run":"${run}","version":)"[^"]*"`), '$1"0.0.1"')
+    const mixed = ofOneMachine.replace(
+      new RegExp(`("run":"${run}","version":)"[^"]*"`),
+      '$1"0.0.1"',
+    )
     const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
     const [, after, ...more] = page.split('measured version 0.0.1:')
     assert.deepEqual([/npm run bench -- (.*)/.exec(after)?.[1], more], [RUNS[run], []])
