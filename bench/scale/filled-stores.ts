@@ -59,10 +59,12 @@ export class FilledStores {
   /**
    * Fills the store unless it exists.
    * @param store WAYMARK, or the name of a peer
+   * @param isCompressed whether a peer gets the default compression of its binding
    * @returns its folder
    */
-  async fill(store: string, shape: Shape): Promise<string> {
-    const folder = join(this.#folder, `${prefixOf(store, shape)}${shape.length}`)
+  async fill(store: string, shape: Shape, isCompressed = false): Promise<string> {
+    const name = `${prefixOf(store, shape)}${shape.length}${isCompressed ? '-compressed' : ''}`
+    const folder = join(this.#folder, name)
     if (existsSync(folder)) return folder
     console.log(`Filling ${store} with ${shape.partitions * shape.length} extents.`)
     await mkdir(this.#folder, { recursive: true })
@@ -70,7 +72,7 @@ export class FilledStores {
     const unfinished = await mkdtemp(join(this.#folder, 'unfinished-'))
     try {
       if (store === WAYMARK) await this.#grow(unfinished, shape)
-      else await loadPeerStore(unfinished, store, shape)
+      else await loadPeerStore(unfinished, store, shape, isCompressed)
       await rm(join(unfinished, LOCAL_CACHE), { recursive: true, force: true })
       await rename(unfinished, folder)
     } catch (error) {
@@ -110,9 +112,15 @@ function prefixOf(store: string, { partitions }: Shape): string {
   return `${store.split('/').at(-1)}-${partitions}x`
 }
 
-async function loadPeerStore(folder: string, name: string, shape: Shape): Promise<void> {
+async function loadPeerStore(
+  folder: string,
+  name: string,
+  shape: Shape,
+  isCompressed: boolean,
+): Promise<void> {
   const peer = loadPeer(name, true)
-  const store = await peer.open(folder)
+  const open = (isCompressed && peer.openCompressed) || peer.open
+  const store = await open(folder)
   const count = shape.partitions * shape.length
   const rows = newRows(Math.min(BATCH_ROWS, count))
   for (let next = 0; next < count; ) {
@@ -122,7 +130,7 @@ async function loadPeerStore(folder: string, name: string, shape: Shape): Promis
   }
   await store.close()
   // RocksDB turns its log into tables when it is opened again.
-  const reopened = await peer.open(folder)
+  const reopened = await open(folder)
   await untilIdle(100)
   await reopened.close()
 }

@@ -2,6 +2,8 @@
  * Extents as rows of a peer, with the fields and about the size of Waymark's rows. A key is the
  * topic, the partition and the last offset, so the first row at or after an offset is its extent.
  */
+import { formatUuid } from '../../src/codec/uuid.ts'
+import type { ExtentLocation } from '../../src/index.ts'
 import type { Row } from '../store/support/rows.ts'
 import {
   baseOffsetOf,
@@ -17,6 +19,8 @@ const PARTITION_AT = 16
 /** The low half of the offset's eight bytes. */
 const OFFSET_AT = 24
 const VALUE_BYTES = 44
+/** Where writeRow() puts the fields of a value. */
+const AT = { timestamp: 4, position: 10, size: 13, id: 15, footer: 31, objectSize: 34 } as const
 const EXTENT_BYTES = 30_000
 
 export function newKey(): Buffer {
@@ -58,4 +62,39 @@ export function writeRow({ key, value }: Row, partition: number, index: number):
   // The bytes and the extents of the partition up to this extent.
   at = value.writeUInt32BE((baseOffsetOf(partition, index + 1) * 301) >>> 0, at)
   value.writeUIntBE(index + 1, at, 3)
+}
+
+/** Decodes all that a lookup of Waymark returns, except for the last offset, which is in the key. */
+export function extentOf(value: Uint8Array): ExtentLocation {
+  return {
+    baseOffset: u32(value, 0),
+    lastOffset: 0,
+    maxTimestamp: timestampIn(value),
+    position: u24(value, AT.position),
+    sizeBytes: sizeIn(value),
+    objectId: formatUuid(value, AT.id),
+    footerPosition: u24(value, AT.footer),
+    objectSizeBytes: u24(value, AT.objectSize),
+  }
+}
+
+/** @param at the start of a key */
+export function lastOffsetIn(bytes: Uint8Array, at: number): number {
+  return u32(bytes, at + OFFSET_AT)
+}
+
+export function timestampIn(value: Uint8Array): number {
+  return u24(value, AT.timestamp) * 2 ** 24 + u24(value, AT.timestamp + 3)
+}
+
+export function sizeIn(value: Uint8Array): number {
+  return (value[AT.size] << 8) | value[AT.size + 1]
+}
+
+function u24(bytes: Uint8Array, at: number): number {
+  return (bytes[at] << 16) | (bytes[at + 1] << 8) | bytes[at + 2]
+}
+
+function u32(bytes: Uint8Array, at: number): number {
+  return u24(bytes, at) * 256 + bytes[at + 3]
 }

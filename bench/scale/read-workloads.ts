@@ -5,7 +5,7 @@
 import { CPU_US, READ_CALLS } from '../harness/counts.ts'
 import { type Case, type Figure, WAYMARK } from '../harness/measure.ts'
 import { atMost, BASELINE, type Target } from '../harness/targets.ts'
-import { LMDB } from '../store/peers/peers.ts'
+import { LMDB, ROCKSDB } from '../store/peers/peers.ts'
 import { labelOf, type ScaleContext } from './context.ts'
 import type { Pattern } from './queries.ts'
 import type { ReadCase, Reader } from './reader.ts'
@@ -62,8 +62,18 @@ export async function runSizes(context: ScaleContext): Promise<Figure[]> {
       figures.push(...(await context.measure(...sizes.flatMap(size => casesOf(size, pattern)))))
     }
     if (!context.wants('footprint')) return figures
-    for (const { label, readers } of sizes)
-      await context.measure(...readers.map(reader => reader.footprint('footprint', label)))
+    for (const [i, { label, readers }] of sizes.entries()) {
+      const cases: Case[] = []
+      for (const reader of readers) {
+        // RocksDB is fastest without its compression and smallest with it, so it gets both.
+        const compressed =
+          reader.store === ROCKSDB
+            ? await context.filled.fill(ROCKSDB, context.shapes[i], true)
+            : undefined
+        cases.push(reader.footprint('footprint', label, compressed))
+      }
+      await context.measure(...cases)
+    }
     return figures
   } finally {
     for (const { readers } of sizes) await readers[Symbol.asyncDispose]()

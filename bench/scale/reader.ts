@@ -1,6 +1,7 @@
 /**
  * A filled store that is open in a process of its own (run-reader.ts), and its cases. So the CPU
- * time and the memory of that process belong to this store alone.
+ * time and the memory of that process belong to this store alone. Several processes can open
+ * lmdb's file, so each of its calls has one, and pays for no other call's garbage or compiled code.
  */
 import { open, rm, stat } from 'node:fs/promises'
 import type { MetastoreOptions } from '../../src/index.ts'
@@ -17,13 +18,10 @@ import type { Pattern } from './queries.ts'
 import { BATCH, rowsOf, type Task } from './reads.ts'
 
 const PROGRAM = new URL('./run-reader.js', import.meta.url)
-/** The CPU time that a round aims at. */
-const ROUND_MS = 120
-/**
- * The garbage of lmdb's binding causes a full collection about twice a second. A round has to span
- * several of them, or its cost depends on whether it meets one.
- */
-const LMDB_ROUND_MS = 1500
+/** The CPU time that a round of any store aims at. It spans several garbage collections. */
+const ROUND_MS = 1000
+/** Builds are compared in many more rounds. */
+const BUILDS_ROUND_MS = 120
 /**
  * A call reads so many rows before its first case, so that V8 has compiled it. A time would not do:
  * on a slow machine, the start of the loader thread alone uses it up.
@@ -70,7 +68,10 @@ export class Reader implements AsyncDisposable {
   readonly store: string
   readonly #isSmall: boolean
   readonly #settings: ReaderSettings
+  readonly #roundMs: number
   readonly #child: Child
+  /** The further processes of lmdb, by call. Its first lookup has #child. */
+  readonly #others = new Map<string, Child>()
   readonly #calls: CallNames
   /** The rows and the CPU time of the trials so far, by call. */
   readonly #trials = new Map<string, Trials>()
@@ -78,6 +79,7 @@ export class Reader implements AsyncDisposable {
   private constructor(run: Run, settings: ReaderSettings, child: Child, calls: CallNames) {
     this.store = settings.store
     this.#isSmall = run.isSmall
+    this.#roundMs = run.hasPeers ? ROUND_MS : BUILDS_ROUND_MS
     this.#settings = settings
     this.#child = child
     this.#calls = calls
@@ -86,8 +88,7 @@ export class Reader implements AsyncDisposable {
   /** The reader removes the folder when it is closed. */
   static async open(run: Run, settings: ReaderSettings): Promise<Reader> {
     await loadPageCache(settings.folder)
-    // With --enable-source-maps, the maps would count as the store's memory.
-    const child = new Child(PROGRAM, settings, { execArgv: [] })
+    const child = startChild(settings)
     return new Reader(run, settings, child, await child.answer())
   }
 
@@ -95,13 +96,16 @@ export class Reader implements AsyncDisposable {
   async warmUp(pattern: Pattern, lookups: number = 0): Promise<void> {
     if (this.#isSmall) return
     const count = inBatches(Math.max(WARM_UP_LOOKUPS, lookups))
-    await this.#ask({ task: 'lookup', call: this.#calls.lookup[0], pattern, count })
+    const { lookup } = this.#calls
+    for (const call of this.store === LMDB ? lookup : [lookup[0]]) {
+      await this.#ask({ task: 'lookup', call, pattern, count })
+    }
   }
 
   /** One case for each of the store's calls. @param label follows the call in the case's name */
   cases(workload: string, task: Task, pattern: Pattern, label: string): ReadCase[] {
     const rows = rowsOf(task, this.#settings.shape)
-    const roundMs = this.store === LMDB ? LMDB_ROUND_MS : ROUND_MS
+    const roundMs = this.#roundMs
     const queriesFor = (operations: number): number =>
       rows === 1 ? inBatches(operations) : Math.ceil(operations / rows)
     return this.#calls[task].map(call => {
@@ -127,9 +131,12 @@ export class Reader implements AsyncDisposable {
     })
   }
 
-  /** The case that tells the store's memory, and the size of the files that its lookups read. */
-  footprint(workload: string, variant: string): Case {
-    const { folder, shape } = this.#settings
+  /**
+   * The case that tells the store's memory, and the size of the files that its lookups read.
+   * @param folder another store of the same rows, whose size counts instead
+   */
+  footprint(workload: string, variant: string, folder: string = this.#settings.folder): Case {
+    const { shape } = this.#settings
     const run = async (): Promise<Round> => {
       const order = { task: 'lookup', pattern: 'uniform', count: BATCH, tellsMemory: true } as const
       const round = await this.#ask({ ...order, call: this.#calls.lookup[0] })
@@ -143,14 +150,31 @@ export class Reader implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#child.kill()
+    for (const child of [this.#child, ...this.#others.values()]) await child.kill()
     await rm(this.#settings.folder, { recursive: true })
   }
 
   async #ask(order: Order): Promise<Round> {
-    const { checked, hash, ...round } = await this.#child.ask<SentRound>(order)
+    const child = await this.#childOf(order.call)
+    const { checked, hash, ...round } = await child.ask<SentRound>(order)
     return { ...round, answers: Answers.from(checked, hash) }
   }
+
+  async #childOf(call: string): Promise<Child> {
+    if (this.store !== LMDB || call === this.#calls.lookup[0]) return this.#child
+    let child = this.#others.get(call)
+    if (child === undefined) {
+      child = startChild(this.#settings)
+      this.#others.set(call, child)
+      await child.answer()
+    }
+    return child
+  }
+}
+
+function startChild(settings: ReaderSettings): Child {
+  // With --enable-source-maps, the maps would count as the store's memory.
+  return new Child(PROGRAM, settings, { execArgv: [] })
 }
 
 function isCompiled({ rows, cpuMs }: Trials): boolean {

@@ -3,16 +3,11 @@ import { setImmediate } from 'node:timers/promises'
 import type { MetastoreOptions } from '../../src/index.ts'
 import type { Answers } from '../harness/answers.ts'
 import type { Counts } from '../harness/counts.ts'
-import {
-  ExtentColumns,
-  getU32be,
-  type Metastore,
-  MetastoreError,
-} from '../harness/measured-store.ts'
+import { ExtentColumns, type Metastore, MetastoreError } from '../harness/measured-store.ts'
 import { loadPeer } from '../store/peers/peers.ts'
 import { baseOffsetOf, partitionsOf, type Shape, sizeOf, timestampOf } from './extents.ts'
 import { openMetastore } from './filled-stores.ts'
-import { newKey, writeKey } from './peer-rows.ts'
+import { extentOf, newKey, writeKey } from './peer-rows.ts'
 import type { Queries } from './queries.ts'
 
 /** Queries in a batch, callers in flight, and synchronous calls between turns of the event loop. */
@@ -150,11 +145,12 @@ function sums(store: Metastore, shape: Shape): Record<string, Call> {
   }
 }
 
-/** All synchronous calls that the peer has for a task. */
-export async function peerReads(name: string, folder: string, shape: Shape): Promise<Reads> {
+/** All synchronous seeks of a peer. Only lmdb is compared in walks (lmdb-reads.ts). */
+export async function peerReads(name: string, folder: string): Promise<Reads> {
   const store = await loadPeer(name, true).open(folder)
   const key = newKey()
-  const baseOffsetIn = (value: Uint8Array | undefined): number => (value ? getU32be(value, 0) : -1)
+  const baseOffsetIn = (value: Uint8Array | undefined): number =>
+    value ? extentOf(value).baseOffset : -1
   const lookup: Record<string, Call> = {}
   for (const seek of store.seeks().filter(one => 'now' in one)) {
     lookup[seek.variant] = synchronous(({ partitions, offsets, baseOffsets }, i, answers) => {
@@ -162,22 +158,16 @@ export async function peerReads(name: string, folder: string, shape: Shape): Pro
       answers.expect(baseOffsetIn(value), baseOffsets[i])
     })
   }
-  const scansOf = (rows: number): Record<string, Call> => {
-    const scans: Record<string, Call> = {}
-    for (const scan of store.scans().filter(one => 'now' in one)) {
-      scans[scan.variant] = synchronous(({ partitions, indexes, offsets }, i, answers) => {
-        const { last } = scan.now(writeKey(key, partitions[i], offsets[i]), rows)
-        answers.expect(baseOffsetIn(last), baseOffsetOf(partitions[i], indexes[i] + rows - 1))
-      })
-    }
-    return scans
-  }
-  const [list, sum] = [scansOf(rowsOf('list', shape)), scansOf(rowsOf('sum', shape))]
-  return { calls: { lookup, timestamp: {}, list, sum }, shardOf: () => 0, counts: async () => ({}) }
+  return peerReadsOf({ lookup })
+}
+
+export function peerReadsOf(own: Partial<Reads['calls']>): Reads {
+  const calls = { lookup: {}, timestamp: {}, list: {}, sum: {}, ...own }
+  return { calls, shardOf: () => 0, counts: async () => ({}) }
 }
 
 /** The event loop gets a turn now and then, as in a server. */
-function synchronous(ask: Ask<void>): Call {
+export function synchronous(ask: Ask<void>): Call {
   return async (queries, answers) => {
     for (let i = 0; i < queries.count; i++) {
       ask(queries, i, answers)

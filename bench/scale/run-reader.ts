@@ -5,10 +5,12 @@ import type { SentRound } from '../harness/against.ts'
 import { Answers } from '../harness/answers.ts'
 import { counted, ownReads } from '../harness/counts.ts'
 import { WAYMARK } from '../harness/measure.ts'
+import { LMDB } from '../store/peers/peers.ts'
 import { cpuRound } from './cpu-round.ts'
+import { lmdbReads } from './lmdb-reads.ts'
 import { QuerySource } from './queries.ts'
 import type { CallNames, Order, ReaderSettings } from './reader.ts'
-import { peerReads, rowsOf, waymarkReads } from './reads.ts'
+import { peerReads, type Reads, rowsOf, waymarkReads } from './reads.ts'
 
 const STATUS_FILE = '/proc/self/status'
 
@@ -16,10 +18,13 @@ const { store, folder, shape, options }: ReaderSettings = JSON.parse(process.arg
 const orders = on(process, 'message')
 process.on('disconnect', () => process.exit())
 const memoryBefore = memory()
-const reads = await (store === WAYMARK
-  ? waymarkReads(folder, shape, options)
-  : peerReads(store, folder, shape))
+const reads = await openReads()
 const source = new QuerySource(shape, reads.shardOf)
+
+function openReads(): Reads | Promise<Reads> {
+  if (store === WAYMARK) return waymarkReads(folder, shape, options)
+  return store === LMDB ? lmdbReads(folder, shape) : peerReads(store, folder)
+}
 
 /** In MB. Only Linux tells how much of the resident memory is mapped files. */
 function memory(): Record<string, number> {

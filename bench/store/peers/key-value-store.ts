@@ -61,6 +61,8 @@ export interface Contender {
   /** Whether putBatch() does its work on the calling thread. */
   blocks(isDurable: boolean): boolean
   open(directory: string, isDurable?: boolean): Promise<KeyValueStore>
+  /** Opens it with its binding's defaults. Only a peer whose `settings` cost disk space has it. */
+  openCompressed?(directory: string): Promise<KeyValueStore>
 }
 
 /** Memory for rows that are in no table yet: enough for a million. */

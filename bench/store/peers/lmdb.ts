@@ -1,21 +1,17 @@
 /** lmdb: a B+ tree in mapped memory; everything runs on the calling thread. */
 import { join } from 'node:path'
-import { type Contender, type KeyValueStore, scanned } from './key-value-store.ts'
+import type { Contender, KeyValueStore, Value } from './key-value-store.ts'
 
-interface Entry {
-  key: Buffer
-  value: Buffer
+/** These read lmdb's own buffers, which its next call overwrites. */
+interface Codecs<K, V> {
+  readKey(bytes: Uint8Array, at: number): K
+  decode(bytes: Uint8Array): V
 }
 
-interface Range<T> extends Iterable<T> {
-  readonly asArray: T[]
-}
-
-interface Lmdb {
-  get(key: Buffer): Buffer | undefined
+interface Lmdb<K, V> {
+  getBinary(key: Buffer): Buffer | undefined
   getBinaryFast(key: Buffer): Buffer | undefined
-  getKeys(options: { start: Buffer; limit: number }): Range<Buffer>
-  getRange(options: { start: Buffer; limit: number }): Range<Entry>
+  getRange(options: { start: Buffer; limit: number }): Iterable<{ key: K; value: V }>
   putSync(key: Buffer, value: Buffer): void
   transactionSync(run: () => void): void
   /** Transactions that are begun in one turn of the event loop share a sync. */
@@ -23,46 +19,60 @@ interface Lmdb {
   close(): Promise<void>
 }
 
-interface Module {
-  open(options: Record<string, unknown>): Lmdb
+/** The suite `store` decodes no row of any store. */
+const IN_PLACE: Codecs<number, Uint8Array> = { readKey: (_, at) => at, decode: bytes => bytes }
+
+/** With the encoding 'binary' in place of codecs, lmdb would copy each key and value. */
+export function openLmdb<K, V>(
+  require: NodeJS.Require,
+  directory: string,
+  { readKey, decode }: Codecs<K, V>,
+  isDurable = false,
+): Lmdb<K, V> {
+  const writeKey = (key: Uint8Array, target: Uint8Array, at: number): number => {
+    target.set(key, at)
+    return at + key.length
+  }
+  return require('lmdb').open({
+    ...{ path: join(directory, 'lmdb'), noSync: !isDurable, compression: false },
+    keyEncoder: { readKey, writeKey },
+    encoder: { decode, encode: (value: Buffer) => value },
+  })
 }
 
 export function lmdb(require: NodeJS.Require): Omit<Contender, 'name' | 'version'> {
-  const { open } = require('lmdb') as Module
+  // A binding that cannot be loaded must fail here, where the set-up lists it as missing.
+  require('lmdb')
   return {
-    settings: 'noSync, binary keys and values, transactionSync a batch; durable: transaction',
+    settings: 'noSync, keyEncoder and encoder, transactionSync a batch; durable: transaction',
     blocks: isDurable => !isDurable,
     open: async (directory, isDurable = false) =>
-      storeOf(
-        open({
-          ...{ path: join(directory, 'lmdb'), noSync: !isDurable },
-          ...{ encoding: 'binary', keyEncoding: 'binary', compression: false },
-        }),
-        isDurable,
-      ),
+      storeOf(openLmdb(require, directory, IN_PLACE, isDurable), isDurable),
   }
 }
 
-function storeOf(db: Lmdb, isDurable: boolean): KeyValueStore {
+function firstOf(range: Iterable<{ value: Uint8Array }>): Value {
+  for (const { value } of range) return value
+  return undefined
+}
+
+function storeOf(db: Lmdb<number, Uint8Array>, isDurable: boolean): KeyValueStore {
+  // A range reads its start anew whenever it is iterated.
+  const bounds: { start: Buffer; limit: number } = { start: Buffer.alloc(1), limit: 1 }
+  const reused = db.getRange(bounds)
   return {
     seeks: () => [
+      { variant: 'getRange limit 1', now: start => firstOf(db.getRange({ start, limit: 1 })) },
       {
-        variant: 'getKeys limit 1, getBinaryFast',
-        now: key => {
-          for (const found of db.getKeys({ start: key, limit: 1 })) return db.getBinaryFast(found)
-          return undefined
-        },
-      },
-      {
-        variant: 'getRange limit 1',
-        now: key => {
-          for (const { value } of db.getRange({ start: key, limit: 1 })) return value
-          return undefined
+        variant: 'a reused range',
+        now: start => {
+          bounds.start = start
+          return firstOf(reused)
         },
       },
     ],
     gets: () => [
-      { variant: 'get', now: key => db.get(key) },
+      { variant: 'getBinary', now: key => db.getBinary(key) },
       { variant: 'getBinaryFast', now: key => db.getBinaryFast(key) },
     ],
     scans: () => [
@@ -70,19 +80,11 @@ function storeOf(db: Lmdb, isDurable: boolean): KeyValueStore {
         variant: 'getRange',
         now: (start, limit) => {
           let rows = 0
-          let last: Buffer | undefined
           for (const { value } of db.getRange({ start, limit })) {
-            last = value
-            rows++
+            // The step after the last row would overwrite its value.
+            if (++rows === limit) return { rows, last: value }
           }
-          return { rows, last }
-        },
-      },
-      {
-        variant: 'getRange asArray',
-        now: (start, limit) => {
-          const entries = db.getRange({ start, limit }).asArray
-          return scanned(entries.map(({ key, value }) => [key, value]))
+          return { rows, last: undefined }
         },
       },
     ],

@@ -56,7 +56,7 @@ const TUNED = {
 }
 /** The cache is as large as Waymark's default. The binding's zstd would slow down every miss. */
 const LARGE = {
-  settings: 'cache 64 MiB, no zstd, parallelism 2',
+  settings: 'cache 64 MiB, zstd only for the bytes on disk, parallelism 2',
   options: { cacheSize: 64 * 1024 * 1024, compression: false, walCompression: false },
 }
 
@@ -66,18 +66,20 @@ export function rocksdb(
 ): Omit<Contender, 'name' | 'version'> {
   const { RocksLevel } = require('@nxtedition/rocksdb') as Module
   const { settings, options } = isLarge ? LARGE : TUNED
+  const open = async (
+    directory: string,
+    own: object,
+    isDurable = false,
+  ): Promise<KeyValueStore> => {
+    const db = new RocksLevel(join(directory, 'rocksdb'), { ...BINARY, ...own, parallelism: 2 })
+    await db.open()
+    return storeOf(db, isDurable)
+  }
   return {
     settings,
     blocks: () => true,
-    open: async (directory, isDurable = false) => {
-      const db = new RocksLevel(join(directory, 'rocksdb'), {
-        ...BINARY,
-        ...options,
-        parallelism: 2,
-      })
-      await db.open()
-      return storeOf(db, isDurable)
-    },
+    open: (directory, isDurable) => open(directory, options, isDurable),
+    openCompressed: directory => open(directory, {}),
   }
 }
 
