@@ -1,5 +1,5 @@
 /**
- * Goal: each value that a config of 0.5.0 to 0.9.0 could have keeps its meaning.
+ * Goal: each value that a config of 0.5.0 to 0.10.0 could have keeps its meaning.
  * Method: both readers get each field of that release with values of all kinds.
  * @slow
  */
@@ -37,7 +37,7 @@ const NAMED = [
   ...['oauth.audience.0', 'acls.superUsers.0', 'listeners.0.sasl.0'],
 ]
 
-for (const version of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'] as const) {
+for (const version of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const) {
   test(`the values of ${version} keep their meaning`, async t => {
     const checkout = await checkoutOf(COMMITS[version])
     if (checkout === undefined) return t.skip('the git history is missing')

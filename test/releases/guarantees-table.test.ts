@@ -167,6 +167,7 @@ const DEFAULTS = {
   '0.5.0': { writeOrder: 'shard' },
   '0.6.0': { readOrder: 'shard' },
   '0.9.0': { uploadOnCloseMs: 5000, producerTtlMs: 86_400_000 },
+  '0.10.0': { sharedObjects: false },
 }
 
 test('each guarantee has tests that exist', () => {

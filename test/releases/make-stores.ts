@@ -41,6 +41,7 @@ try {
   if (existsSync(join(release, 'src/main/api/plan-fetch.ts'))) names.push('producers')
   if (existsSync(join(release, 'broker'))) names.push('broker', 'topics', 'expiry')
   if (existsSync(join(release, 'broker/src/transactions'))) names.push('transactions')
+  if (existsSync(join(release, 'broker/src/leaderless'))) names.push('leaderless')
   mkdirSync(join(STORES, version), { recursive: true })
   for (const name of chosen.length > 0 ? chosen : names) {
     const file = join(STORES, version, `${name}.json.br`)

@@ -1,5 +1,5 @@
 /**
- * Goal: the programs and configs of 0.5.0 to 0.9.0 mean the same to this release.
+ * Goal: the programs and configs of 0.5.0 to 0.10.0 mean the same to this release.
  * Method: the programs of a release's manual run with this package, and must print what their
  * pages say. Both releases read its configs, and every value that it found must be found again.
  * @slow
@@ -27,6 +27,7 @@ const checkouts = {
   '0.7.0': await checkoutOf(COMMITS['0.7.0']),
   '0.8.0': await checkoutOf(COMMITS['0.8.0']),
   '0.9.0': await checkoutOf(COMMITS['0.9.0']),
+  '0.10.0': await checkoutOf(COMMITS['0.10.0']),
 }
 const directory = await temporaryDirectory()
 after(() => rmSync(directory, { recursive: true }))
@@ -38,9 +39,12 @@ const blocksOf = (snippets: readonly Snippet[], language: string): string[] =>
 
 async function runGuide(checkout: string): Promise<void> {
   const snippets = snippetsOf(read(checkout, 'docs/store/guide.md'))
-  const threads = snippets.find(({ file }) => file === 'threads.mjs')?.code
+  const fileOf = (name: string): string[] =>
+    snippets.flatMap(({ file, code }) => (file === name ? code : []))
+  // Only guides from 0.10.0 on begin with the leaderless log.
+  const programs = [...fileOf('log.mjs'), programOf(snippets), ...fileOf('threads.mjs')]
   const printed: string[] = []
-  for (const [i, program] of [programOf(snippets), threads ?? ''].entries()) {
+  for (const [i, program] of programs.entries()) {
     const cwd = mkdtempSync(join(directory, `program-${i}-`))
     writeFileSync(join(cwd, 'program.mjs'), program)
     const options = { cwd, timeout: 60_000 }
@@ -48,7 +52,7 @@ async function runGuide(checkout: string): Promise<void> {
   }
   const ofThreads = 'another thread\n'
   const ofPage = blocksOf(snippets, 'text').filter(text => text !== ofThreads)
-  assert.deepEqual(printed, [ofPage.join(''), ofThreads])
+  assert.equal(printed.join(''), ofPage.join('') + ofThreads)
 }
 
 /** Forms that 0.5.0 took and its manual does not show. Some of them look like mistakes. */
@@ -127,14 +131,15 @@ function cutTo(model: unknown, value: unknown): unknown {
   return Object.fromEntries(Object.keys(model).map(key => [key, cutTo(model[key], value[key])]))
 }
 
-async function compareConfigs(checkout: string, brokerConfigs: number): Promise<void> {
+/** @param counts how many configs of nodes and of brokers the release has */
+async function compareConfigs(checkout: string, counts: readonly number[]): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(checkout, file)).href)
   const oldNode: { ConfigFile: typeof ConfigFile } = await load('dist/main/config/config-file.js')
   const oldBroker: { commandOptions: typeof commandOptions } = await load(
     'broker/dist/options/command-options.js',
   )
   const { nodes, brokers } = configsOf(checkout)
-  assert.deepEqual([nodes.length, brokers.length], [3, brokerConfigs])
+  assert.deepEqual([nodes.length, brokers.length], counts)
   for (const text of nodes) {
     const file = save(text)
     const expected = new oldNode.ConfigFile(file).all()
@@ -147,12 +152,13 @@ async function compareConfigs(checkout: string, brokerConfigs: number): Promise<
   }
 }
 
-for (const [version, brokerConfigs] of [
-  ['0.5.0', 8],
-  ['0.6.0', 9],
-  ['0.7.0', 10],
-  ['0.8.0', 10],
-  ['0.9.0', 10],
+for (const [version, ...counts] of [
+  ['0.5.0', 3, 8],
+  ['0.6.0', 3, 9],
+  ['0.7.0', 3, 10],
+  ['0.8.0', 3, 10],
+  ['0.9.0', 3, 10],
+  ['0.10.0', 2, 10],
 ] as const) {
   const checkout = checkouts[version] ?? ''
   const skip = checkout === '' && `the checkout lacks the git history of ${version}`
@@ -160,6 +166,6 @@ for (const [version, brokerConfigs] of [
     runGuide(checkout),
   )
   test(`the configs of ${version} are accepted, with the same values`, { skip }, () =>
-    compareConfigs(checkout, brokerConfigs),
+    compareConfigs(checkout, counts),
   )
 }

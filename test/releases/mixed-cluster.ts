@@ -3,7 +3,13 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ClusterOptions, Metastore, MetastoreOptions, ReadReplica } from '../../src/index.ts'
+import type {
+  ClusterOptions,
+  Metastore,
+  MetastoreOptions,
+  ReadReplica,
+  StatelessOptions,
+} from '../../src/index.ts'
 import type { Overview } from '../../src/main/node/overview.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { rememberKeys } from '../support/remembered-keys.ts'
@@ -71,7 +77,6 @@ export class MixedCluster implements AsyncDisposable {
     options: Partial<MetastoreOptions> = {},
   ): Promise<void> {
     await this.stop(nodeId)
-    const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
     const node = await release.Metastore.open({
       dataDir: join(this.directory, `node-${nodeId}`),
       objectStore: this.objectStore,
@@ -83,8 +88,7 @@ export class MixedCluster implements AsyncDisposable {
       cluster: {
         nodeId,
         listen: { host: HOST, port: this.#ports[nodeId - 1] },
-        members,
-        secret: 'a secret of the tests',
+        ...this.#access(),
         ...settings,
       },
     })
@@ -102,6 +106,16 @@ export class MixedCluster implements AsyncDisposable {
     } finally {
       await client.close()
     }
+  }
+
+  /** It is closed with the cluster. */
+  async stateless(release: Release): Promise<Metastore> {
+    const { objectStore, clusterId } = this
+    const dataDir = join(this.directory, randomUUID())
+    const options = { ...this.#options, dataDir, objectStore, clusterId, workers: 1 }
+    const node = await release.Metastore.open({ ...options, stateless: this.#access() })
+    this.#others.push(node)
+    return node
   }
 
   /** It is closed with the cluster. */
@@ -126,5 +140,10 @@ export class MixedCluster implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.nodes.values(), ...this.#others].map(one => one.close()))
     await rm(this.directory, { recursive: true })
+  }
+
+  #access(): StatelessOptions {
+    const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
+    return { members, secret: 'a secret of the tests' }
   }
 }

@@ -39,6 +39,11 @@ export interface Facts {
   cluster: NodeFacts
   /** `node` and `bucket` after idempotent appends and a kill; from version 0.9.0 on. */
   producers: { clusterId: string; writtenAt: number; plan: unknown; last: Appended[] }
+  /**
+   * The shared objects of a LeaderlessLog; from version 0.10.0 on. `source` is closed, `rows.ndjson`
+   * is its dump, and `node` is its split, which was killed after further batches.
+   */
+  leaderless: { sourceId: string; clusterId: string }
   /** A small `bucket` of full-tables.ts; only of version 0.1.0. */
   tables: { rows: number }
   /** `level`, the location of a WaymarkLevel. */

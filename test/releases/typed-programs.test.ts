@@ -40,6 +40,7 @@ async function compile(t: TestContext, checkout: string, versions: string[]): Pr
     paths: {
       waymark: ['./dist/index.d.ts'],
       'waymark/internal': ['./dist/internal.d.ts'],
+      'waymark/leaderless': ['./broker/dist/leaderless.d.ts'],
       'waymark-broker': ['./broker/dist/index.d.ts'],
     },
   }

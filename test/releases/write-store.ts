@@ -8,6 +8,7 @@ import { cpSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DAY_MS, writeExpiry } from '../../broker/test/releases/expiry-workload.ts'
+import { writeSplitLog } from '../../broker/test/releases/leaderless-workload.ts'
 import { OPTIONS, writeTransactions } from '../../broker/test/releases/transaction-workload.ts'
 import { writeTopics } from '../../broker/test/releases/workload.ts'
 import type { MetastoreOptions, RestorePoint } from '../../src/index.ts'
@@ -15,6 +16,7 @@ import { freePorts } from '../support/free-ports.ts'
 import { readMessages, writeMessages } from './broker-workload.ts'
 import { writeFullTables } from './full-tables.ts'
 import { readPlan, writeProducers } from './producer-workload.ts'
+import { logReleaseIn } from './release-builds.ts'
 import { CHECKPOINT, CLUSTER_ID, type Facts, optionsIn } from './stores.ts'
 import { readAnswers, writeRound } from './workload.ts'
 
@@ -139,6 +141,12 @@ const WRITERS: { [Name in keyof Facts]: () => Promise<Facts[Name]> } = {
     const last = await writeProducers(store)
     await shipped(store)
     return { clusterId: store.clusterId, writtenAt: Date.now(), plan: await readPlan(store), last }
+  },
+
+  async leaderless() {
+    const { sourceId, split } = await writeSplitLog(await logReleaseIn(release), directory)
+    await shipped(split)
+    return { sourceId, clusterId: split.clusterId }
   },
 
   async tables() {

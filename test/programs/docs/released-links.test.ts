@@ -1,7 +1,7 @@
 /**
  * Goal: the pages and sections that a released version names in its messages, alerts, deployment
  * files and comments still exist, because its users follow those references into the newest manual.
- * Method: a list of all such references in 0.5.0 to 0.9.0, and of some moved sections. A page that
+ * Method: a list of all such references in 0.5.0 to 0.10.0, and of some moved sections. A page that
  * is named for a topic which has moved keeps an anchor, with a link to the new place.
  * To rename one of these headings, keep its old anchor beside it as `<a id="old-name"></a>`.
  */
@@ -19,6 +19,7 @@ const NAMED: Record<string, readonly string[]> = {
   'broker/testing.md': [],
   'getting-started.md': ['the-aws-sdk-on-node-20'],
   'inside/architecture.md': ['brokers', 'buffer-management'],
+  'inside/broker.md': [],
   'inside/contributing.md': [],
   'inside/formats.md': [
     'blocks',
