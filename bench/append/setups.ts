@@ -1,6 +1,7 @@
 /**
  * The workload `setups`: one case of `append` and one of `fetch`, with the default shards. Waymark
- * makes them on a single node, and from a stateless node of a cluster.
+ * makes them on a single node, and from a stateless node of a cluster. Each round of appends ends
+ * with a flush of all shards, so a short --round-ms overstates their cost.
  */
 import { join } from 'node:path'
 import type { Case } from '../harness/measure.ts'
@@ -17,12 +18,12 @@ export const SETUP_CALLS = {
   fetch: 'fetch the newest extents of ten partitions',
 } as const
 /** Four processes have to compile their code. */
-const WARM_UP_ROUNDS = 5
+const WARM_UP_MS = 7500
 
 export async function runSetups(run: Run, roundMs: number, postgres?: LogStore): Promise<void> {
   await using single = await openWaymark(join(run.directory, 'single'))
   await using stateless = await openStateless(run)
-  const context = { ...run, roundMs, warmUps: run.isSmall ? 1 : WARM_UP_ROUNDS }
+  const context = { ...run, roundMs, warmUps: run.isSmall ? 1 : Math.ceil(WARM_UP_MS / roundMs) }
   const stores = new Map<LogStore, string>([
     [single, SETUPS.single],
     [stateless, SETUPS.stateless],
