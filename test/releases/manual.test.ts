@@ -88,12 +88,13 @@ function configsOf(checkout: string): { nodes: string[]; brokers: string[] } {
     parseAllDocuments(read(checkout, `deploy/${name}.yaml`))
       .flatMap(document => Object.entries<string>(document.toJS().data ?? {}))
       .flatMap(([key, text]) => (key.endsWith('.yaml') ? [text] : []))
+  // The node's config is on the second page from 0.10.0 on. The last block is no whole config.
+  const [node, broker] = [...inPage('run/commands'), ...inPage('run/cluster')]
   return {
-    nodes: [...inPage('run/commands'), ...inManifest('kubernetes'), UNUSUAL_NODE],
+    nodes: [node, ...inManifest('kubernetes'), UNUSUAL_NODE],
     brokers: [
       ...['features', 'security', 'testing'].flatMap(page => inPage(`broker/${page}`)),
-      // The second block of that page is only a part of a config.
-      inPage('run/cluster')[0],
+      broker,
       ...[
         read(checkout, 'deploy/broker.yaml'),
         ...inManifest('kubernetes-brokers'),
@@ -131,15 +132,14 @@ function cutTo(model: unknown, value: unknown): unknown {
   return Object.fromEntries(Object.keys(model).map(key => [key, cutTo(model[key], value[key])]))
 }
 
-/** @param counts how many configs of nodes and of brokers the release has */
-async function compareConfigs(checkout: string, counts: readonly number[]): Promise<void> {
+async function compareConfigs(checkout: string, brokerConfigs: number): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(checkout, file)).href)
   const oldNode: { ConfigFile: typeof ConfigFile } = await load('dist/main/config/config-file.js')
   const oldBroker: { commandOptions: typeof commandOptions } = await load(
     'broker/dist/options/command-options.js',
   )
   const { nodes, brokers } = configsOf(checkout)
-  assert.deepEqual([nodes.length, brokers.length], counts)
+  assert.deepEqual([nodes.length, brokers.length], [3, brokerConfigs])
   for (const text of nodes) {
     const file = save(text)
     const expected = new oldNode.ConfigFile(file).all()
@@ -152,13 +152,13 @@ async function compareConfigs(checkout: string, counts: readonly number[]): Prom
   }
 }
 
-for (const [version, ...counts] of [
-  ['0.5.0', 3, 8],
-  ['0.6.0', 3, 9],
-  ['0.7.0', 3, 10],
-  ['0.8.0', 3, 10],
-  ['0.9.0', 3, 10],
-  ['0.10.0', 2, 10],
+for (const [version, brokerConfigs] of [
+  ['0.5.0', 8],
+  ['0.6.0', 9],
+  ['0.7.0', 10],
+  ['0.8.0', 10],
+  ['0.9.0', 10],
+  ['0.10.0', 10],
 ] as const) {
   const checkout = checkouts[version] ?? ''
   const skip = checkout === '' && `the checkout lacks the git history of ${version}`
@@ -166,6 +166,6 @@ for (const [version, ...counts] of [
     runGuide(checkout),
   )
   test(`the configs of ${version} are accepted, with the same values`, { skip }, () =>
-    compareConfigs(checkout, counts),
+    compareConfigs(checkout, brokerConfigs),
   )
 }
