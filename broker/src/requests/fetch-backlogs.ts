@@ -117,12 +117,13 @@ async function lookUp(
   )
   await (isFollowed ? inTime(finding) : finding)
   await mapInTurns(behind, (reading, i) => {
-    const { log, wanted } = reading
+    const { log, wanted, late } = reading
     if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))
     else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
     else {
       const sizeBytesMax = wanted.partitionMaxBytes
-      wishes.set(reading, { log, offset: offsets[i], sizeBytesMax, extent: found.location(i) })
+      const extent = found.location(i)
+      wishes.set(reading, { log, offset: offsets[i], sizeBytesMax, extent, previous: late })
     }
   })
   if (found.capacity === SPARE_ROWS) spareColumns = found

@@ -2,6 +2,7 @@
 import type { FollowedShard } from '../follower/followed-shard.ts'
 import { inTime } from '../follower/in-time.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
+import type { Piece } from '../log/read/piece.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
@@ -36,6 +37,8 @@ export interface Reading {
   aborted: AbortedRange | undefined
   /** The cache has dropped the batch while it was being read: the bucket has it now. */
   mustReadAgain: boolean
+  /** The piece with the first batch, if its GET was still going on at the last reading. */
+  late: Piece | undefined
   records: readonly Uint8Array[]
   sizeBytes: number
   /** Where the records were when they were asked for. */
@@ -68,6 +71,7 @@ export function readingOf(
     from: 'tail',
     isCutShort: false,
     mustReadAgain: false,
+    late: undefined,
     errorCode: ERROR.NONE,
     errorMessage: null,
   }

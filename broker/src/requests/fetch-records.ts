@@ -5,6 +5,7 @@
  *  1. No change of a log is lost in a pause: a partition is compared with its log after the watch
  *     on that log has begun.
  *  2. During a pause, the fetch counts in its budget with all the records that it may yet take.
+ *  3. A slow GET does not hold up the other partitions. The fetch waits for it as for new records.
  */
 import { clock, mapConcurrent } from 'waymark/internal'
 import {
@@ -20,6 +21,7 @@ import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
 import type { Backlog } from '../log/read/backlog.ts'
 import { LogWatch } from '../log/read/log-watch.ts'
+import { PATIENCE_MS, type Piece, watchPieces } from '../log/read/piece.ts'
 import { type BufferCounter, release } from '../memory/buffer-pool.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import type { RequestOf } from '../protocol/apis.ts'
@@ -43,8 +45,6 @@ import { refusalOf } from './partitions.ts'
 
 /** The limit of an answer, whatever the client asks for. */
 const ANSWER_BYTES_MAX = 55 * 1024 * 1024
-/** A fetch waits so long for the bucket to fill its answer, or for MaxWaitMs if that is longer. */
-const PATIENCE_MS = 1000
 /** A waiting fetch looks that often whether its client is still there. */
 const CLIENT_CHECK_MS = 5000
 
@@ -55,6 +55,8 @@ interface Progress {
   isFinal: boolean
   /** The last reading has lost a batch that the bucket has. */
   mustReadAgain: boolean
+  /** The pieces that partitions have lacked in the last reading. */
+  readonly late: Set<Piece>
   /** The first partition that has got less because the broker has lowered the client's limit. */
   cut: Reading | undefined
 }
@@ -84,27 +86,35 @@ export async function readUntilEnough(
   const askedBytes = request.maxBytes
   const sizeBytesMax = Math.min(askedBytes, quota?.bytesMax ?? askedBytes, ANSWER_BYTES_MAX)
   const deadline = clock.monotonicMs() + request.maxWaitMs
-  const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
-  const limits = { sizeBytesMax, askedBytes, patienceMs, room, quota }
   let changed = await inTurns(filtering(readings, hasChanged))
   const isFinal = readings.length === 0 || changed.length < readings.length
-  const progress: Progress = { sizeBytes: 0, isFinal, mustReadAgain: false, cut: undefined }
+  const late = new Set<Piece>()
+  const progress: Progress = { sizeBytes: 0, isFinal, mustReadAgain: false, late, cut: undefined }
   let watch: LogWatch<Reading> | undefined
   try {
     for (;;) {
+      const patienceMs = Math.max(deadline - clock.monotonicMs(), PATIENCE_MS)
+      const limits = { sizeBytesMax, askedBytes, patienceMs, room, quota }
       await read(broker, await inTurns(inFairOrder(client, changed)), progress, limits)
       const { sizeBytes } = progress
       const isEnough = progress.isFinal || sizeBytes >= Math.min(request.minBytes, sizeBytesMax)
-      const isOver = clock.monotonicMs() >= deadline || client.isClosed
-      const mustGoOn = sizeBytes === 0 && progress.mustReadAgain
+      const isStalled = late.size > 0
+      // A client without a wait would ask again at once, so its fetch waits for the first batch.
+      const isOpenEnded = isStalled && sizeBytes === 0 && request.maxWaitMs <= 0
+      const leftMs = isOpenEnded ? PATIENCE_MS : Math.max(0, deadline - clock.monotonicMs())
+      const isOver = leftMs === 0 || client.isClosed
+      const mustGoOn = sizeBytes === 0 && progress.mustReadAgain && !isStalled
       // A fetch that has waited once makes room for the requests that wait for its memory.
       const mustYield = watch !== undefined && room?.isInTheWay
-      if (!mustGoOn && (isEnough || isOver || mustYield)) break
+      const isDone = isOpenEnded ? progress.isFinal : isEnough
+      if (!mustGoOn && (isDone || isOver || mustYield)) break
       watch ??= new LogWatch()
-      await inTurns(follow(watch, changed))
+      await inTurns(follow(watch, changed, isStalled))
       if (session !== undefined) session.onWoken = watch.interrupt
-      const waitMs = session?.hasWoken ? 0 : Math.max(0, deadline - clock.monotonicMs())
-      const marked = await watch.changes(Math.min(waitMs, CLIENT_CHECK_MS))
+      const waitMs = session?.hasWoken ? 0 : Math.min(leftMs, CLIENT_CHECK_MS)
+      const marked = await (isStalled
+        ? changesOrArrival(watch, late, waitMs)
+        : watch.changes(waitMs))
       marked?.sort((a, b) => a.rank - b.rank)
       const handover = untilHandedOver(broker, client)
       if (handover !== undefined) await handover
@@ -124,13 +134,26 @@ export async function readUntilEnough(
   return progress.sizeBytes
 }
 
-function* follow(watch: LogWatch<Reading>, readings: readonly Reading[]): Walk {
+/** The wait is short, because the next reading renews the reservations of the pieces. */
+async function changesOrArrival(
+  watch: LogWatch<Reading>,
+  late: ReadonlySet<Piece>,
+  waitMs: number,
+): Promise<undefined> {
+  const changing = watch.changes(Math.min(waitMs, PATIENCE_MS))
+  const unwatch = watchPieces(late, watch.interrupt)
+  await changing
+  unwatch()
+}
+
+/** @param isStalled partitions that must be read again wait for a GET first */
+function* follow(watch: LogWatch<Reading>, readings: readonly Reading[], isStalled: boolean): Walk {
   for (let i = 0; i < readings.length; ) {
     const reading = readings[i++]
     const { log } = reading
     if (log !== undefined && log !== reading.watched) watch.follow(reading, log)
     reading.watched = log
-    if (hasChanged(reading)) watch.mark(reading)
+    if (hasChanged(reading) && !(isStalled && reading.mustReadAgain)) watch.mark(reading)
     if (i % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
   }
 }
@@ -192,6 +215,7 @@ function* takeRecords(
   let left = Math.min(sizeBytesMax, grantedBytes ?? sizeBytesMax)
   const isLowered = left < askedBytes - progress.sizeBytes
   progress.mustReadAgain = false
+  progress.late.clear()
   for (let i = 0; i < readings.length; ) {
     const reading = readings[i++]
     if (hasRecords(reading)) {
@@ -214,6 +238,8 @@ function* takeRecords(
         const last = reading.records.at(-1) as Buffer | undefined
         reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < end
         reading.mustReadAgain = records === undefined
+        reading.late = backlog?.late
+        if (reading.late !== undefined) progress.late.add(reading.late)
         const isCut = isLowered && reading.isCutShort && bytesMax < partitionMaxBytes
         if (isCut && !isFirst) progress.cut ??= reading
       } catch (error) {

@@ -251,12 +251,12 @@ test('sessions borrow their memory from the read cache, and give it back', async
   assert.equal(cache.sizeBytesMax, 2 ** 27)
 })
 
-test('a read cache that lends memory evicts pieces, and keeps half of its share', () => {
-  const get = () => new Promise<never>(() => {})
+test('a read cache that lends memory evicts pieces, and keeps half of its share', async () => {
+  const get = async () => new Uint8Array(9000)
   const cache = new PieceCache({ objects: { get } } as never, 40_000, newBuffers())
   const rangeOf = (i: number) => ({ objectId: `${i}`, position: 0, sizeBytes: 9000 })
   const kept = () => [0, 1, 2, 3].filter(i => cache.find(rangeOf(i)) !== undefined)
-  for (let i = 0; i < 4; i++) cache.read(rangeOf(i), 'topic', false)
+  for (let i = 0; i < 4; i++) await cache.read(rangeOf(i), 'topic', false).reading
   cache.lend(10_000)
   assert.deepEqual(kept(), [1, 2, 3])
   cache.lend(40_000)

@@ -4,9 +4,10 @@
  * before it asks: at most twice the bytes that it has had. The next one is checked while the
  * consumer is busy with its answer.
  *
- * An extent is read whole, because only its batches tell where they end. A fetch waits for the
- * bucket for a second, or for its `maxWaitMs` if that is longer. Then it answers with what has
- * come, and at least each partition's first extent. Only a follower gives that one up.
+ * An extent is read whole, because only its batches tell where they end. Fetches wait for a GET for
+ * a second, or for their `maxWaitMs` if that is longer. Then they go on with what has come, and the
+ * next fetch joins the GET. A follower instead waits for first extents until they stall, and then
+ * gives them up, so that the consumer turns to the leader.
  */
 import type { ExtentLocation } from 'waymark'
 import { clock, mapConcurrent, nextTurn, waitUntil } from 'waymark/internal'
@@ -14,7 +15,8 @@ import { IN_STEPS, inTurns, mapInTurns, Pace, type Walk } from '../../base/in-sl
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joining } from './joined-ranges.ts'
-import type { Piece, PieceCache } from './piece-cache.ts'
+import { arrivalOf, type Piece } from './piece.ts'
+import type { PieceCache } from './piece-cache.ts'
 import { Allowance, isBefore, type Rank } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
 import { withWholeObjects } from './whole-objects.ts'
@@ -39,6 +41,8 @@ export interface Wish {
   readonly sizeBytesMax: number
   /** The extent that holds the offset. */
   readonly extent: ExtentLocation
+  /** See Backlog.previous. */
+  readonly previous: Piece | undefined
 }
 
 /** A consumer whose fetches have each begun where the last one ended. */
@@ -69,9 +73,9 @@ export class BacklogReader {
   }
 
   /**
-   * Loads the extents for an answer, at least the first one of the first wish.
+   * Loads the extents for an answer.
    * @param sizeBytesMax the limit of the answer
-   * @param patienceMs after this time, only the first extent of each partition is waited for
+   * @param patienceMs how long a GET is waited for
    * @returns a backlog for each wish
    */
   async load(
@@ -90,22 +94,35 @@ export class BacklogReader {
       // The lookups of later extents may wait for the bucket too.
       const isLate = i > 0 && clock.monotonicMs() > dueMs
       const limits = { sizeBytes, extents: isLate ? 1 : extents, missing: GETS_MAX, pace }
-      await backlogs[i].plan(this.#pieces, limits, wish.extent)
+      backlogs[i].previous = wish.previous
+      await backlogs[i].plan(this.#pieces, { ...limits, patienceMs }, wish.extent)
       left -= Math.min(backlogs[i].plannedBytes, sizeBytes)
     }
-    const coming = await inTurns(this.#beginReads(backlogs))
-    await Promise.all([arrivalOf(coming, patienceMs), firstExtentsOf(backlogs)])
+    const coming = await inTurns(this.#beginReads(backlogs, patienceMs))
+    const endMs = clock.monotonicMs() + patienceMs
+    const followed = backlogs.filter(({ log }) => log.stallMs !== undefined)
+    const led = backlogs.filter(({ log }) => log.stallMs === undefined)
+    const endOf = (piece: Piece): number => (piece.isOverdue(patienceMs) ? 0 : endMs)
+    // One timer serves all first extents.
+    const leading = arrivalOf('all', coming, endMs).then(() =>
+      mapConcurrent(led, IN_STEPS, backlog => backlog.loadFirst(endOf)),
+    )
+    await Promise.all([leading, untilStalled(followed)])
+    await mapInTurns(backlogs, backlog => backlog.reserve(this.#pieces))
     return backlogs
   }
 
-  /** @returns the pieces that are not there yet */
-  *#beginReads(backlogs: readonly Backlog[]): Walk<Set<Piece>> {
+  /** @returns the pieces to wait for */
+  *#beginReads(backlogs: readonly Backlog[], patienceMs: number): Walk<Set<Piece>> {
     const allowance = new Allowance()
+    const queuedBytes = yield* queuedBytesOf(backlogs, patienceMs)
     let readBytes = 0
     for (const [gets, range] of (yield* this.#missingRanges(backlogs)).entries()) {
       const hasFirstExtent = range.rank < backlogs.length
       if (readBytes >= READ_BYTES_MAX || (gets >= GETS_MAX && !hasFirstExtent)) break
-      this.#begin(range, false, allowance.grant(urgencyOf(range), range.sizeBytes))
+      const urgency = urgencyOf(range)
+      if (readBytes + queuedBytes >= READ_BYTES_MAX && urgency !== 'new') continue
+      this.#begin(range, false, allowance.grant(urgency, range.sizeBytes))
       readBytes += range.sizeBytes
       yield
     }
@@ -116,10 +133,10 @@ export class BacklogReader {
         this.#pieces.use(piece)
         if (piece.bytes !== undefined) continue
         const rank = backlog.rankAt(depth)
-        if (isBefore(rank, piece.turn.rank)) {
+        if (isBefore(rank, piece.rank)) {
           this.#pieces.raise(piece, allowance.grant(rank, piece.sizeBytes))
         }
-        coming.add(piece)
+        if (!piece.isOverdue(patienceMs)) coming.add(piece)
         backlog.hasWaited = true
       }
       yield 1 + backlog.planned.length
@@ -135,7 +152,7 @@ export class BacklogReader {
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
     const streaks = await mapInTurns(served, backlog => {
-      this.#done(backlog)
+      backlog.done(this.#pieces)
       return this.#continued(backlog)
     })
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
@@ -152,7 +169,7 @@ export class BacklogReader {
     for (const [i, streak] of streaks.entries()) {
       const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
       const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
-      if (!isDue || !this.#pieces.hasRoomAhead(0)) continue
+      if (!isDue || served[i].late !== undefined || !this.#pieces.hasRoomAhead(0)) continue
       const backlog = this.#backlogOf(served[i].log, served[i].nextOffset)
       await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2, pace })
       ahead.set(backlog, streak)
@@ -178,13 +195,9 @@ export class BacklogReader {
         (sum, { extent, piece }) => (piece === undefined ? sum - extent.sizeBytes : sum),
         plannedBytes,
       )
-      this.#done(backlog)
+      backlog.done(this.#pieces)
       yield 1 + planned.length
     }
-  }
-
-  #done({ planned }: Backlog): void {
-    for (const { piece } of planned) if (piece !== undefined) this.#pieces.done(piece)
   }
 
   /** Moves the consumer's streak to its new position, or begins one. */
@@ -239,14 +252,15 @@ function urgencyOf({ parts }: JoinedRange<Missing>): Rank {
   )
 }
 
-/** Resolves when each backlog has its first extent, has failed, or is a follower's and stalls. */
-async function firstExtentsOf(backlogs: readonly Backlog[]): Promise<void> {
-  const followed = backlogs.filter(({ log }) => log.stallMs !== undefined)
-  const led = backlogs.filter(({ log }) => log.stallMs === undefined)
-  await Promise.all([
-    untilStalled(followed),
-    mapConcurrent(led, IN_STEPS, backlog => backlog.loadFirst()),
-  ])
+/** The GETs that a consumer's earlier fetches have left in the queue count towards its limit. */
+function* queuedBytesOf(backlogs: readonly Backlog[], patienceMs: number): Walk<number> {
+  const queued = new Set<Piece>()
+  for (const { planned } of backlogs) {
+    const piece = planned[0]?.piece
+    if (piece?.state === 'queued' && piece.isOverdue(patienceMs)) queued.add(piece)
+    yield
+  }
+  return [...queued].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
 }
 
 /** Each arrival starts the time anew, so a wide fetch may take long. */
@@ -265,11 +279,4 @@ async function untilStalled(backlogs: readonly Backlog[]): Promise<void> {
     hasStalled = clock.monotonicMs() >= arrivedAt + stallMs
   }
   await mapInTurns(backlogs, backlog => backlog.giveUp())
-}
-
-/** Resolves when all pieces have come or failed, or after `waitMs`. */
-function arrivalOf(pieces: ReadonlySet<Piece>, waitMs: number): Promise<unknown> | undefined {
-  if (pieces.size === 0) return undefined
-  const all = Promise.allSettled(Array.from(pieces, ({ reading }) => reading))
-  return waitUntil(clock.monotonicMs() + waitMs, all)
 }

@@ -5,7 +5,8 @@ import type { BufferCounter, BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { cutBatches, itemsOfRun, offsetAfter, type Run } from '../producers/stored-batches.ts'
 import type { ExtentReader } from './extent-reader.ts'
-import type { Piece, PieceCache } from './piece-cache.ts'
+import { arrivalOf, type Piece } from './piece.ts'
+import type { PieceCache } from './piece-cache.ts'
 import { isNearEnd, NEW_EXTENTS, type Rank } from './read-rank.ts'
 import { OWN_REPLICA, type ReadableLog } from './readable-log.ts'
 
@@ -20,6 +21,8 @@ export interface PlanLimits {
   readonly extents: number
   /** The most extents that have yet to come from the bucket. */
   readonly missing: number
+  /** A plan ends at a GET that has taken longer, and does not count its bytes. */
+  readonly patienceMs?: number
   /** All plans of a fetch share it. */
   readonly pace: Pace
 }
@@ -35,6 +38,12 @@ export class Backlog {
   nextOffset: number
   /** The fetch has waited for the bucket. */
   hasWaited = false
+  /** The piece with the first batch, if the fetch has not waited until its GET has ended. */
+  late: Piece | undefined
+  /** `late` of the same fetch's previous attempt. If its GET has failed, it is not repeated. */
+  previous: Piece | undefined
+  /** The pieces that loadFirst() has needed, each of which it uses once more. */
+  readonly #needed: Piece[] = []
   readonly #reader: ExtentReader
   readonly #buffers: BufferPool
   /** Set by loadFirst(). */
@@ -63,8 +72,9 @@ export class Backlog {
       if (extent === undefined && offset >= (log.tail.baseOffset ?? log.committed)) return
       extent ??= extentInMemory(log, offset) ?? (await extentFromBucket(log, offset))
       if (extent === undefined || extent.baseOffset > offset) return
-      const piece = pieces.find(extent)
+      const piece = this.#failedPieceOf(extent) ?? pieces.find(extent)
       planned.push({ extent, piece })
+      if (piece?.isOverdue(limits.patienceMs ?? Number.POSITIVE_INFINITY)) return
       if (piece?.bytes === undefined) missing++
       const { baseOffset, lastOffset, sizeBytes } = extent
       this.plannedBytes += (sizeBytes * (lastOffset + 1 - offset)) / (lastOffset + 1 - baseOffset)
@@ -77,14 +87,16 @@ export class Backlog {
   /**
    * Waits for the first extent, if its read has begun. If the offset is in a hole at its end, waits
    * for the next one that has a batch. read() throws a failure.
+   * @param dueMs the end of the wait for a piece, which is then `late`
    */
-  async loadFirst(): Promise<void> {
+  async loadFirst(dueMs?: (piece: Piece) => number): Promise<void> {
     const [first] = this.planned
     if (first?.piece === undefined) return
     try {
       const { log } = this
-      let run = await this.#reader.load(log, first.extent, this.offset, first.piece)
-      while (this.#endsInHole(run)) {
+      first.piece.users++
+      let run = await this.#load(first.extent, first.piece, dueMs)
+      while (run !== undefined && this.#endsInHole(run)) {
         this.nextOffset = run.lastOffset + 1
         if (this.nextOffset >= (log.tail.baseOffset ?? log.committed)) break
         const extent = await extentFromBucket(log, this.nextOffset)
@@ -94,11 +106,55 @@ export class Backlog {
         }
         const known = this.planned.find(one => one.extent.baseOffset === extent.baseOffset)
         const piece = known?.extent.objectId === extent.objectId ? known.piece : undefined
-        run = await this.#reader.load(log, extent, this.nextOffset, piece)
+        if (piece !== undefined) piece.users++
+        const next = piece ?? this.#failedPieceOf(extent) ?? this.#reader.pieceOf(log, extent)
+        run = await this.#load(extent, next, dueMs)
       }
       this.#first ??= run
     } catch (error) {
       this.#first ??= error as KafkaError
+    }
+  }
+
+  async #load(
+    extent: ExtentLocation,
+    piece: Piece,
+    dueMs: ((piece: Piece) => number) | undefined,
+  ): Promise<Run | undefined> {
+    this.#needed.push(piece)
+    if (dueMs !== undefined && piece.isPending) {
+      await arrivalOf('all', new Set([piece]), dueMs(piece))
+      if (piece.isPending) {
+        this.late = piece
+        this.#reader.watch(this.log, extent, piece)
+        return undefined
+      }
+    }
+    return await this.#reader.load(this.log, extent, this.nextOffset, piece)
+  }
+
+  #failedPieceOf({ objectId }: ExtentLocation): Piece | undefined {
+    const { previous } = this
+    return previous?.state === 'failed' && previous.objectId === objectId ? previous : undefined
+  }
+
+  /** Keeps the pieces that were too slow for this fetch, for the next one. */
+  reserve(pieces: PieceCache): void {
+    if (this.late !== undefined) for (const piece of this.#needed) pieces.reserve(piece, true)
+    for (const { piece } of this.planned) if (piece?.isPending) pieces.reserve(piece, false)
+  }
+
+  /** Ends the use of the pieces, and the reservations of those that were served. */
+  done(pieces: PieceCache): void {
+    const isServed = this.servedBytes > 0
+    for (const piece of this.#needed.splice(0)) {
+      if (isServed) pieces.unreserve(piece)
+      pieces.done(piece)
+    }
+    for (const { extent, piece } of this.planned) {
+      if (piece === undefined) continue
+      if (isServed && extent.baseOffset < this.nextOffset) pieces.unreserve(piece)
+      pieces.done(piece)
     }
   }
 
@@ -127,7 +183,7 @@ export class Backlog {
    * @param sizeBytesMax the limit of all batches together
    * @param atLeastOne the first batch comes whatever its size
    * @param counter lets the answer hold pieces, instead of copies from them
-   * @returns undefined: the fetch had no room to read any, or has to look again
+   * @returns undefined: the fetch had no room or time to read any, or has to look again
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */
   *read(

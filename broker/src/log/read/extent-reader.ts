@@ -28,6 +28,7 @@ export class ExtentReader {
   readonly #logger: Logger
   /** One piece may have the extents of thousands of partitions. */
   readonly #arrivals = new Waking()
+  readonly #watched = new WeakSet<Piece>()
   #loggedAt = Number.NEGATIVE_INFINITY
 
   constructor(pieces: PieceCache, logger: Logger) {
@@ -56,7 +57,7 @@ export class ExtentReader {
       let runs: Run[] = []
       // Damage may have happened on the way from the bucket.
       for (const known of [begun, undefined]) {
-        const piece = known ?? this.#pieceOf(log, extent)
+        const piece = known ?? this.pieceOf(log, extent)
         this.#pieces.use(piece)
         const bytes = await piece.reading
         await this.#arrivals.passRequest(extent.sizeBytes / ITEM_BYTES)
@@ -70,12 +71,21 @@ export class ExtentReader {
       if (run !== undefined) return run
       throw new Error('a record batch in the bucket is corrupt')
     } catch (error) {
-      const isGone = error instanceof MetastoreError && error.code === 'OUT_OF_RANGE'
-      const successor = isGone ? await successorOf(log, extent, offset) : undefined
+      const successor = isGone(error) ? await successorOf(log, extent, offset) : undefined
       if (successor !== undefined) return await this.load(log, successor, offset)
       this.#logFailure(log, extent, offset, error)
       throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     }
+  }
+
+  /** Logs it if the piece's GET fails, because no fetch may be waiting by then. */
+  watch(log: ReadableLog, extent: ExtentLocation, piece: Piece): void {
+    if (this.#watched.has(piece)) return
+    this.#watched.add(piece)
+    piece.reading.catch(error => {
+      if (piece.state === 'failed' && !isGone(error))
+        this.#logFailure(log, extent, undefined, error)
+    })
   }
 
   /** The next read of the extent does not wait for a get that is under way, which may hang. */
@@ -154,8 +164,11 @@ export class ExtentReader {
     return true
   }
 
-  /** Searches by time and second attempts are rare, so they never end their use of a piece. */
-  #pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
+  /**
+   * Finds the extent's piece, or begins to read it. Searches by time and second attempts are rare,
+   * so they never end their use of it.
+   */
+  pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
     const rank = isNearEnd(log, extent) ? 'new' : 'first'
     const pieces = this.#pieces
     const piece = pieces.find(extent) ?? pieces.read(extent, log.handle.topicId, false, 1, rank)
@@ -177,6 +190,10 @@ export class ExtentReader {
     const details = { err, topicId, partition, offset, objectId, baseOffset, lastOffset }
     this.#logger.error(details, 'records could not be read from the bucket')
   }
+}
+
+function isGone(error: unknown): boolean {
+  return error instanceof MetastoreError && error.code === 'OUT_OF_RANGE'
 }
 
 /** The extent in another object that now has an offset of this one; undefined: there is none. */

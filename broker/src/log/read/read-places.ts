@@ -80,6 +80,13 @@ export class ReadPlaces {
     this.#beginWaiting()
   }
 
+  /** Takes a read that still waits out of its queue. Its run() never settles. */
+  withdraw(turn: Turn): void {
+    if (!this.#waiting[turn.rank].delete(turn)) return
+    this.#wanted -= placesOfRead(turn.sizeBytes)
+    if (this.#wanted < PLACES) this.#wakeLast()
+  }
+
   /** Calls `read` when consumers leave room, or after close(). */
   async runLast<T>(read: () => Promise<T>): Promise<T> {
     while (this.#wanted >= PLACES && !this.#isClosed) {

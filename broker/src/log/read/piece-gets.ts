@@ -1,0 +1,160 @@
+/**
+ * The GETs of pieces. Each is queued for its memory (read-room.ts) and for a place
+ * (read-places.ts), and is then sent. A GET that was sent has no signal, because the store could
+ * not fill its buffer directly. Nor has it a time limit: the store ends one that stops moving.
+ *
+ * Invariants
+ *  1. A piece that ends while it is queued is never sent.
+ *  2. In an outage, the queue fails with the first GET. Otherwise each GET would get the store's
+ *     retries when its turn comes, and the last one would fail after many minutes.
+ */
+import type { ByteRange, Priority, ReadReplica } from 'waymark'
+import { clock } from 'waymark/internal'
+import { adopt, type BufferPool, LEASED_BYTES_MIN, release } from '../../memory/buffer-pool.ts'
+import { type ObjectRange, PATIENCE_MS, type Piece } from './piece.ts'
+import { ReadPlaces } from './read-places.ts'
+import type { Rank } from './read-rank.ts'
+import type { ReadRoom } from './read-room.ts'
+
+const CACHE_LINE_BYTES = 64
+/** glibc puts a large buffer so far behind the start of a page. */
+const MALLOC_HEADER_BYTES = 16
+
+interface GetEvents {
+  onSent(piece: Piece): void
+  onEnded(piece: Piece): void
+}
+
+export class PieceGets {
+  readonly places: ReadPlaces = new ReadPlaces()
+  readonly #store: Pick<ReadReplica, 'objects'>
+  readonly #buffers: BufferPool
+  readonly #events: GetEvents
+  readonly #room: ReadRoom | undefined
+  readonly #pending = new Set<Piece>()
+  #succeededAtMs = Number.NEGATIVE_INFINITY
+  #abortReason: Error | undefined
+
+  constructor(
+    store: Pick<ReadReplica, 'objects'>,
+    buffers: BufferPool,
+    events: GetEvents,
+    room: ReadRoom | undefined,
+  ) {
+    this.#store = store
+    this.#buffers = buffers
+    this.#events = events
+    this.#room = room
+  }
+
+  begin(piece: Piece): void {
+    this.#pending.add(piece)
+    const run = (): void => void this.places.run(piece, priority => this.#send(piece, priority))
+    if (this.#abortReason !== undefined) this.cancel(piece, this.#abortReason)
+    // Compaction leaves extents without bytes.
+    else if (piece.sizeBytes === 0) this.#resolve(piece, Buffer.alloc(0))
+    else if (this.#room === undefined) run()
+    else this.#room.enter(piece, run)
+  }
+
+  raise(piece: Piece, rank: Rank): void {
+    if (rank === 'new') this.#room?.raise(piece)
+    this.places.raise(piece, rank)
+  }
+
+  cancel(piece: Piece, reason: Error): void {
+    this.#reject(piece, reason, 'cancelled')
+  }
+
+  /** Cancels all GETs, also later ones. The results of those that were sent are dropped. */
+  abort(reason: Error): void {
+    this.#abortReason = reason
+    for (const piece of this.#pending) this.cancel(piece, reason)
+  }
+
+  /** Reads a range that is not kept, after the reads of consumers. */
+  async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
+    const { objectId, position, sizeBytes } = range
+    const options = { signal, overload: 'wait', priority: 'upkeep' } as const
+    const bytes = await this.places.runLast(() =>
+      this.#store.objects.get(objectId, { position, sizeBytes }, options),
+    )
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  }
+
+  async #send(piece: Piece, priority: Priority): Promise<void> {
+    if (!piece.isPending || this.#abortReason !== undefined) return
+    const { objectId, position, sizeBytes } = piece
+    const sentAtMs = clock.monotonicMs()
+    piece.state = 'sent'
+    this.#events.onSent(piece)
+    try {
+      const bytes = await this.#getHeld(objectId, { position, sizeBytes }, priority)
+      this.#succeededAtMs = clock.monotonicMs()
+      if (piece.isPending) this.#resolve(piece, bytes)
+      else release(bytes)
+    } catch (error) {
+      // The queue goes first, or this piece's room would let further GETs begin.
+      if (this.#isOutage(error, sentAtMs)) this.#failQueue(error as Error)
+      this.#reject(piece, error as Error, 'failed')
+    }
+  }
+
+  /** Whether a GET has failed slowly, and no other has succeeded in the second half of its time. */
+  #isOutage(error: unknown, sentAtMs: number): boolean {
+    if ((error as { code?: string }).code === 'OUT_OF_RANGE') return false
+    const tookMs = clock.monotonicMs() - sentAtMs
+    return tookMs >= PATIENCE_MS && this.#succeededAtMs < sentAtMs + tookMs / 2
+  }
+
+  #failQueue(error: Error): void {
+    for (const piece of this.#pending) {
+      if (piece.state === 'queued' && piece.isOverdue()) this.#reject(piece, error, 'failed')
+    }
+  }
+
+  #resolve(piece: Piece, bytes: Buffer): void {
+    this.#pending.delete(piece)
+    piece.resolve(bytes)
+    this.#events.onEnded(piece)
+  }
+
+  #reject(piece: Piece, error: Error, state: 'failed' | 'cancelled'): void {
+    if (!this.#pending.delete(piece)) return
+    this.places.withdraw(piece)
+    piece.reject(error, state)
+    this.#events.onEnded(piece)
+    this.#room?.leave(piece)
+  }
+
+  /** The caller holds the result (buffer-pool.ts). */
+  async #getHeld(objectId: string, range: ByteRange, priority: Priority): Promise<Buffer> {
+    const { objects } = this.#store
+    // A small lease is not shared memory, so a read into it would only add a buffer and a copy.
+    if (!this.#buffers.isShared || range.sizeBytes < LEASED_BYTES_MIN) {
+      const bytes = this.#buffers.inOwnMemory(
+        await objects.get(objectId, range, { overload: 'wait', priority }),
+      )
+      adopt(bytes)
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    }
+    const skew = skewOf(range)
+    const into = this.#buffers.lease(skew + range.sizeBytes).subarray(skew)
+    try {
+      await objects.get(objectId, range, { into, overload: 'wait', priority })
+      return into
+    } catch (error) {
+      release(into)
+      throw error
+    }
+  }
+}
+
+/**
+ * Where a range begins in its buffer, so that its bytes lie in their cache lines as in the file.
+ * AMD's Zen 3 copies four times slower to an address that is, within a page, 1 to 31 bytes above
+ * the source. Without this, the first extent of every object would be read to such an address.
+ */
+function skewOf({ position }: ByteRange): number {
+  return (position + CACHE_LINE_BYTES - MALLOC_HEADER_BYTES) % CACHE_LINE_BYTES
+}
