@@ -1,56 +1,70 @@
 /** Finds offsets by time, and lets a log begin at an offset. */
 import { type ExtentLocation, MetastoreError, type TopicPartition } from 'waymark'
+import { Pace } from '../base/in-slices.ts'
+import { batchesOf } from '../log/producers/stored-batches.ts'
 import { type FoundRecord, findRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing } from '../log/read/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { keyOf } from '../upkeep/parts.ts'
-import { Wanted } from './extent-loader.ts'
+import { withOwnSignal } from './own-signal.ts'
 import { isConflict, type LogParts, type WritableStore } from './parts.ts'
 
 const LATEST = -1
 const EARLIEST = -2
 
 /** @param time of a ListOffsets request */
-export async function findOffset(
+export function findOffset(
   parts: LogParts,
   tp: TopicPartition,
   time: number,
+  signal?: AbortSignal,
+): Promise<FoundRecord> {
+  return withOwnSignal([signal, parts.closing], own => search(parts, tp, time, own))
+}
+
+async function search(
+  parts: LogParts,
+  tp: TopicPartition,
+  time: number,
+  signal: AbortSignal,
 ): Promise<FoundRecord> {
   const { store, loader, longWork } = parts
   if (time < EARLIEST) {
     throw new KafkaError(ERROR.UNSUPPORTED_VERSION, `the timestamp ${time} is not supported`)
   }
-  const { startOffset = 0, nextOffset = 0 } = (await orNothing(store.getOffsets(tp))) ?? {}
+  const { startOffset = 0, nextOffset = 0 } =
+    (await orNothing(store.getOffsets(tp, { signal }))) ?? {}
   if (time < 0) return { offset: time === LATEST ? nextOffset : startOffset, timestamp: -1 }
-  for await (const extent of extentsSince(parts, tp, time, startOffset, nextOffset)) {
-    const wanted = new Wanted(extent)
-    const found = await loader.load([wanted], async () => {
-      for (const batch of loader.batches(wanted, startOffset)) {
+  const pace = new Pace()
+  for (let minOffset = startOffset; minOffset < nextOffset; ) {
+    const extent = await extentSince(parts, tp, time, minOffset, signal)
+    if (extent === undefined) break
+    const found = await loader.search(extent, startOffset, signal, async ({ bytes, failure }) => {
+      for (const batch of batchesOf(bytes)) {
         const record = await findRecord(longWork, batch, time, startOffset)
         if (record !== undefined) return record
+        await pace.after()
+        signal.throwIfAborted()
       }
+      if (failure !== undefined) throw failure
       return undefined
     })
     if (found !== undefined) return found
+    minOffset = extent.lastOffset + 1
   }
   return NOTHING
 }
 
-/** The extents of the offsets [from, end) that may have records of `time` or later. */
-export async function* extentsSince(
+/** The first extent from `minOffset` on that may have records of `time` or later. */
+export function extentSince(
   { store }: LogParts,
   tp: TopicPartition,
   time: number,
-  from: number,
-  end: number,
-): AsyncGenerator<ExtentLocation> {
+  minOffset: number,
+  signal: AbortSignal,
+): Promise<ExtentLocation | undefined> {
   const timestamp = Math.max(0, Math.min(time, Number.MAX_SAFE_INTEGER))
-  for (let minOffset = from; minOffset < end; ) {
-    const extent = await orNothing(store.findByTimestamp(tp, timestamp, { minOffset }))
-    if (extent === undefined) return
-    yield extent
-    minOffset = extent.lastOffset + 1
-  }
+  return orNothing(store.findByTimestamp(tp, timestamp, { minOffset, signal }))
 }
 
 /**

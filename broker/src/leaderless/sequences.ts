@@ -13,26 +13,20 @@
  */
 import type { BatchProducer, TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
-import { orNothing } from '../log/read/time-search.ts'
-import { crc32c } from '../protocol/crc32c.ts'
+import { Waking } from '../base/waking.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { keyOf } from '../upkeep/parts.ts'
 import { RecentMap } from './collections.ts'
-import { Wanted } from './extent-loader.ts'
-import { extentsSince } from './offsets.ts'
-import { asKafkaError, type LogParts, MIB, type WritableStore } from './parts.ts'
+import { asKafkaError, type LogParts, type WritableStore } from './parts.ts'
+import { isBefore, RetrySearch } from './retry-search.ts'
 
-const SEQUENCES = 2 ** 31
+export { producerOf } from './batch-index.ts'
+
 const REFUSALS_MAX = 3
 /** A client has given up a batch that it has not sent again for this time. */
 const GIVEN_UP_MS = 30_000
 const GAPS_KEPT = 50_000
-/** One attempt of a client searches this far. Its next attempt goes on from there. */
-const SEARCH_BYTES_MAX = 32 * MIB
-const SEARCH_EXTENTS_MAX = 128
-/** kafkajs gives each retry a new timestamp, so a second pass begins this much earlier. */
-const RESTAMPED_MS = 120_000
 
 interface Gap {
   /** The epoch of the refused batches, and the producer's state in the store. */
@@ -44,26 +38,18 @@ interface Gap {
   readonly atMs: number
 }
 
-/** The part of a log that a search has not read yet. */
-interface Pass {
-  readonly time: number
-  from: number
-  readonly end: number
-}
-
-export function producerOf(batch: RecordBatch): BatchProducer {
-  return { id: batch.producerId, epoch: batch.producerEpoch, sequence: batch.baseSequence }
-}
-
 export class Sequences {
   /** It grows with each counted refusal. Take it when a batch arrives. */
   mark = 0
   readonly #parts: LogParts<WritableStore>
   readonly #gaps = new RecentMap<Gap>(GAPS_KEPT)
-  readonly #searches = new RecentMap<Pass[]>(GAPS_KEPT)
+  readonly #search: RetrySearch
+  /** One commit may refuse tens of thousands of batches. */
+  readonly #waking = new Waking()
 
   constructor(parts: LogParts<WritableStore>) {
     this.#parts = parts
+    this.#search = new RetrySearch(parts)
   }
 
   /** A batch of the producer has had another outcome than a gap. */
@@ -87,9 +73,10 @@ export class Sequences {
     const subject = `the sequence ${sequence} of producer ${id}`
     let code: KafkaError['code'] = ERROR.NOT_ENOUGH_REPLICAS
     try {
+      await this.#waking.passRequest()
       const known = await store.getProducer(tp, id)
       const isBehind = known?.epoch === epoch && isBefore(sequence, known.nextSequence)
-      const baseOffset = isBehind ? await this.#search(tp, await read()) : undefined
+      const baseOffset = isBehind ? await this.#search.find(tp, await read()) : undefined
       if (baseOffset !== undefined) {
         this.forget(tp, id)
         return baseOffset
@@ -122,51 +109,4 @@ export class Sequences {
     else this.#gaps.set(key, { state, sequence, refusals, mark: ++this.mark, atMs })
     return refusals === REFUSALS_MAX
   }
-
-  /** @returns undefined if the log does not have the batch @throws if that is not known yet */
-  async #search(tp: TopicPartition, batch: RecordBatch): Promise<number | undefined> {
-    const { loader } = this.#parts
-    let [sizeBytes, extentCount] = [0, 0]
-    for (const pass of await this.#passesOf(tp, batch)) {
-      for await (const extent of extentsSince(this.#parts, tp, pass.time, pass.from, pass.end)) {
-        if (sizeBytes >= SEARCH_BYTES_MAX || extentCount++ === SEARCH_EXTENTS_MAX) {
-          throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'the search for an old batch is not done')
-        }
-        const wanted = new Wanted(extent)
-        const found = await loader.load(
-          [wanted],
-          () => [...loader.batches(wanted, 0)].find(stored => isSame(stored, batch))?.baseOffset,
-        )
-        if (found !== undefined) return found
-        sizeBytes += extent.sizeBytes
-        pass.from = extent.lastOffset + 1
-      }
-    }
-    return undefined
-  }
-
-  /** A batch that is behind is not appended any more, so its search ends at the present end. */
-  async #passesOf(tp: TopicPartition, batch: RecordBatch): Promise<Pass[]> {
-    const { id, epoch, sequence } = producerOf(batch)
-    const key = `${keyOf(tp)} ${id} ${epoch} ${sequence} ${crc32c(batch.payload)}`
-    const begun = this.#searches.get(key)
-    if (begun !== undefined) return begun
-    const end = (await orNothing(this.#parts.store.getOffsets(tp)))?.nextOffset ?? 0
-    const passes = [0, RESTAMPED_MS].map(ms => ({ time: batch.maxTimestamp - ms, from: 0, end }))
-    this.#searches.set(key, passes)
-    return passes
-  }
-}
-
-/** Sequences wrap, so the nearer direction counts. */
-function isBefore(sequence: number, other: number): boolean {
-  const distance = (other - sequence + SEQUENCES) % SEQUENCES
-  return distance > 0 && distance < SEQUENCES / 2
-}
-
-function isSame(stored: RecordBatch, batch: RecordBatch): boolean {
-  if (stored.producerId !== batch.producerId) return false
-  const { producerEpoch, baseSequence, payload } = stored
-  const isAtSequence = producerEpoch === batch.producerEpoch && baseSequence === batch.baseSequence
-  return isAtSequence && payload.equals(batch.payload)
 }

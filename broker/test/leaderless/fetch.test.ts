@@ -1,8 +1,10 @@
 /** Goal: a LeaderlessLog gives consumers the right batches and errors, with few GETs. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import type { TopicPartition } from 'waymark'
+import type { FetchPlan, TopicPartition } from 'waymark'
 import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
+import { batchesOf } from '../../src/log/producers/stored-batches.ts'
+import { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { CODECS } from '../compressors.ts'
 import {
   batchOf,
@@ -14,18 +16,13 @@ import {
   sized,
   wordsIn,
 } from './log-kit.ts'
+import { at, storeObject } from './read-kit.ts'
 
 let kit: LogKit
 before(async () => {
   kit = await openKit()
 })
 after(() => kit[Symbol.asyncDispose]())
-
-const at = (topicPartition: TopicPartition, offset: number, maxBytes = 2 ** 20) => ({
-  topicPartition,
-  offset,
-  maxBytes,
-})
 
 /** Another broker writes one object, with these batches for each partition. */
 async function write(topic: TopicPartition[], ...batches: Buffer[]): Promise<void> {
@@ -67,6 +64,57 @@ test('offsets and budgets hold to one batch, also in merged extents', async () =
     ])
     await log.maintain([{ topicId: one.topicId }])
   }
+})
+
+test("a result stays within the call's maxBytes, and skips no batch that does not fit", async () => {
+  await using log = kit.newLog()
+  const [one, two] = newTopic(2)
+  const [small, large] = [batchOf('s'), sized('l', 1000)]
+  await write([one], small, large)
+  await write([one, two], small)
+  await write([two], large)
+  const within = (maxBytes: number, offset = 0) =>
+    fetched(log, [at(one, offset), at(two, 0)], { maxBytes })
+  const both = small.length + large.length
+  assert.deepEqual(await within(both - 1), ['0:s', ''])
+  assert.deepEqual(await within(both), ['0:s 1:l', ''])
+  assert.deepEqual(await within(2 * both), ['0:s 1:l 2:s', '0:s'])
+  assert.deepEqual(await within(10, 1), ['1:l', ''])
+})
+
+test('leader epochs never fall, whatever is stored', async () => {
+  await using log = kit.newLog()
+  const [tp] = newTopic()
+  const batches = [-1, 0, -1].map(epoch => {
+    const batch = new RecordBatch(batchOf('a'))
+    batch.assign(0, epoch)
+    return batch.bytes
+  })
+  await storeObject(kit.store, [tp], batches)
+  await Promise.all(batches.map(batch => log.produce(tp, batch)))
+  const [{ records }] = await log.fetch([at(tp, 0)])
+  const epochs = Array.from(batchesOf(records), ({ leaderEpoch }) => leaderEpoch)
+  assert.deepEqual(epochs, [0, 0, 0, 0, 0, 0])
+})
+
+test('records end before a hole in the plan', async t => {
+  await using log = kit.newLog()
+  const [tp] = newTopic()
+  for (const word of 'abc') await log.produce(tp, batchOf(word))
+  const [plan] = (await kit.store.planFetch([at(tp, 0)])) as FetchPlan[]
+  t.mock.method(kit.store, 'planFetch', async () => [plan])
+  plan.extents.splice(1, 1)
+  assert.deepEqual(await fetched(log, [at(tp, 0)]), ['0:a'])
+  plan.extents.shift()
+  assert.deepEqual(await fetched(log, [at(tp, 1)]), ['KAFKA_STORAGE_ERROR'])
+})
+
+test('a fetch of too many partitions is refused before any is routed', async t => {
+  await using log = kit.newLog()
+  const route = t.mock.method(kit.store, 'route')
+  const requests = new Array(10_001).fill(at(newTopic()[0], 0))
+  await assert.rejects(log.fetch(requests), { code: 'INVALID_REQUEST', message: /at most 10000/ })
+  assert.equal(route.mock.callCount(), 0)
 })
 
 test("a result is the caller's own memory", async () => {
@@ -159,6 +207,21 @@ test('a corrupt count in a skipped batch shifts no offsets', async () => {
   await write([tp], batchOf('a b'), batchOf('c'), batchOf('d'))
   using _ = kit.bucket.damage(RECORD_GETS, bytes => bytes.fill(0, 26, 27))
   assert.deepEqual(await fetched(log, [at(tp, 2)]), ['KAFKA_STORAGE_ERROR'])
+})
+
+test('the batches before any damage are served, and those behind it if their offsets are known', async () => {
+  await using log = kit.newLog()
+  const [tp] = newTopic()
+  await write([tp], batchOf('a'), batchOf('b'), batchOf('c'))
+  const [{ length }, failed] = [batchOf('a'), 'KAFKA_STORAGE_ERROR']
+  const places = { sign: 8, length: 11, count: 26, record: length - 2 }
+  for (const [name, place] of Object.entries(places)) {
+    using _ = kit.bucket.damage(RECORD_GETS, bytes => {
+      bytes[length + place] ^= 0x81
+    })
+    const expected = ['0:a', failed, name === 'record' ? '2:c' : failed]
+    assert.deepEqual(await fetched(log, [at(tp, 0), at(tp, 1), at(tp, 2)]), expected, name)
+  }
 })
 
 test('followers of 100 partitions cost at most 1.2 GETs an object, and none for own ones', async t => {

@@ -3,6 +3,8 @@ import type { Mutant } from '../mutant.ts'
 
 const PRODUCE = 'broker/test/leaderless/produce.test.ts'
 const FETCH = 'broker/test/leaderless/fetch.test.ts'
+const SLOW = 'broker/test/leaderless/slow-bucket.test.ts'
+const COSTS = 'broker/test/leaderless/read-costs.test.ts'
 const STORES = 'broker/test/leaderless/stores.test.ts'
 
 export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
@@ -29,21 +31,21 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a late batch succeeds only with the stored records',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: ' && payload.equals(batch.payload)',
-    replacement: '',
+    file: 'broker/src/leaderless/batch-index.ts',
+    find: 'stored.payload.equals(batch.payload)',
+    replacement: 'true',
     test: [PRODUCE, 'not in the log never succeeds'],
   },
   {
     rule: 'a late batch succeeds only at its stored sequence',
-    file: 'broker/src/leaderless/sequences.ts',
-    find: 'return isAtSequence && ',
-    replacement: 'return ',
+    file: 'broker/src/leaderless/batch-index.ts',
+    find: ' || a.sequence - b.sequence',
+    replacement: '',
     test: [PRODUCE, 'not in the log never succeeds'],
   },
   {
     rule: 'a late retry is recognized across the wrap of sequences',
-    file: 'broker/src/leaderless/sequences.ts',
+    file: 'broker/src/leaderless/retry-search.ts',
     find: '(other - sequence + SEQUENCES) % SEQUENCES',
     replacement: 'other - sequence',
     test: [PRODUCE, 'where sequences wrap'],
@@ -51,8 +53,8 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a search that has failed proves nothing',
     file: 'broker/src/leaderless/sequences.ts',
-    find: 'await this.#search(tp, await read())',
-    replacement: 'await this.#search(tp, await read()).catch(() => undefined)',
+    find: 'await this.#search.find(tp, await read())',
+    replacement: 'await this.#search.find(tp, await read()).catch(() => undefined)',
     test: [PRODUCE, 'may be in the log'],
   },
   {
@@ -72,7 +74,7 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a fetched batch is verified',
     file: 'broker/src/leaderless/stored-batches.ts',
-    find: 'areIntact &&= isIntact(batch)',
+    find: ' || !(isOwn || isIntact(batch.bytes))',
     replacement: '',
     test: [FETCH, 'a corrupt batch is an error'],
   },
@@ -82,6 +84,48 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
     find: ' && offset === lastOffset + 1',
     replacement: '',
     test: [FETCH, 'shifts no offsets'],
+  },
+  {
+    rule: 'a fetch skips no offsets',
+    file: 'broker/src/leaderless/fetch-response.ts',
+    find: 'extent.baseOffset > nextOffset',
+    replacement: 'false',
+    test: [FETCH, 'a hole in the plan'],
+  },
+  {
+    rule: 'a partition ends at an extent that is not loaded',
+    file: 'broker/src/leaderless/fetch-response.ts',
+    find: 'piece.isPending) break',
+    replacement: 'piece.isPending) continue',
+    test: [SLOW, 'an object that hangs'],
+  },
+  {
+    rule: "a result stays within the call's budget",
+    file: 'broker/src/leaderless/fetch-response.ts',
+    find: 'view.length > this.leftBytes',
+    replacement: 'false',
+    test: [FETCH, 'skips no batch'],
+  },
+  {
+    rule: 'leader epochs never fall',
+    file: 'broker/src/leaderless/stored-batches.ts',
+    find: 'assign(offset, LEADER_EPOCH)',
+    replacement: 'assign(offset, batch.leaderEpoch)',
+    test: [FETCH, 'leader epochs never fall'],
+  },
+  {
+    rule: 'a retry with LogAppendTime is found at any age',
+    file: 'broker/src/leaderless/retry-search.ts',
+    find: 'isLogAppendTime ? [',
+    replacement: 'false ? [',
+    test: [COSTS, 'with LogAppendTime'],
+  },
+  {
+    rule: 'GETs that hang have bounded memory',
+    file: 'broker/src/log/read/read-room.ts',
+    find: ' && !share.isFull',
+    replacement: '',
+    test: [SLOW, 'every GET of backlogs'],
   },
   {
     rule: 'lent memory is not used again before its release',
