@@ -66,7 +66,7 @@ export interface LogFetchOptions {
   minBytes?: number
   /** How long the call may wait for appends by any broker. Default 0. */
   waitMs?: number
-  /** Ends the wait, for example when the client has gone. The call rejects with its reason. */
+  /** Ends the call and its queued GETs. The call rejects with its reason. */
   signal?: AbortSignal
 }
 
