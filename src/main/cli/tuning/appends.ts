@@ -23,6 +23,8 @@ export interface AppendOptions {
   readonly batches: number
   readonly sharedObjects: boolean
   readonly preregistrationTtlMs: number
+  /** An append counts here as one call, which its shards divide by their batches. */
+  readonly callsByShard: number[]
   readonly timestampOf: (baseOffset: number) => number
 }
 
@@ -60,11 +62,12 @@ export class Appends {
    * @param drawn gets the first batch
    */
   async append(shard: ShardLogs, drawn?: Log): Promise<void> {
-    const { sharedObjects, producers, timestampOf } = this.#options
+    const { sharedObjects, producers, timestampOf, callsByShard } = this.#options
     const objectId = await (sharedObjects
       ? this.#sharedIds.take(Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, this.#sharedIds.demand)))
       : this.#store.newObjectId(shard.logs[0].topicPartition))
     const logs = nextLogs(sharedObjects ? this.#allLogs : shard, drawn, this.#options.batches)
+    for (const log of logs) callsByShard[log.shard.number] += 1 / logs.length
     this.appended.objects++
     this.appended.batches += logs.length
     this.appended.commits += sharedObjects ? new Set(logs.map(log => log.shard)).size : 1

@@ -32,6 +32,8 @@ export interface LoadOptions {
   readonly callers: number
   /** Calls per second. Undefined: each caller makes its next call when the last has ended. */
   readonly rate: number | undefined
+  /** At a fixed rate, the share of an interval after which the first call is due. Default: 0.5. */
+  readonly phase?: number | undefined
   /** The consumers that wait for records. Default: none. */
   readonly waiting?: number | undefined
 }
@@ -73,6 +75,7 @@ export class Load {
   readonly #callers: number
   /** The time between two calls. Undefined at full load. */
   readonly #intervalMs: number | undefined
+  readonly #phase: number
   readonly #inFlight = new Set<{ tally: Tally; dueAt: number }>()
   readonly #hasConsumers: boolean
   #consumers: WaitingConsumers | undefined
@@ -84,7 +87,8 @@ export class Load {
   #timedCallsMax = FIRST_CALLS_TIMED
   #loopUse = performance.eventLoopUtilization()
 
-  constructor(workload: Calls, { mix, callers, rate, waiting = 0 }: LoadOptions) {
+  constructor(workload: Calls, { mix, callers, rate, phase = 0.5, waiting = 0 }: LoadOptions) {
+    this.#phase = phase
     this.#hasConsumers = waiting > 0
     this.#workload = workload
     const weights = Object.values(mix)
@@ -123,7 +127,7 @@ export class Load {
   beginMeasuring(): void {
     this.#begunAt = clock.monotonicMs()
     this.#timedCallsMax = FIRST_CALLS_TIMED
-    this.#nextDueAt = this.#begunAt + (this.#intervalMs ?? 0) / 2
+    this.#nextDueAt = this.#begunAt + (this.#intervalMs ?? 0) * this.#phase
     this.#loopUse = performance.eventLoopUtilization()
     this.#workload.callsByShard.fill(0)
     this.#workload.idleRetentions = 0

@@ -167,8 +167,7 @@ export class TrialNode {
   async #copyLocalCache(): Promise<void> {
     const { shards, threads, world, options } = engineOf(this.#store)
     const { cache } = threads.tables
-    const readsAll = this.#trial.workload.leaderless && this.#trial.stateless === 0
-    const read = readsAll ? shards : this.#led.map(shard => shards[shard])
+    const read = this.#trial.workload.leaderless ? shards : this.#led.map(shard => shards[shard])
     const tables = read.flatMap(({ manifest }) => manifest?.tables ?? [])
     for (const table of tables.sort((a, b) => a.level - b.level)) {
       if (cache.sizeBytes + table.sizeBytes > options.cacheBytesMax) continue
@@ -229,7 +228,9 @@ async function loadOf(store: AttachedMetastore, trial: NodeTrial, thread: number
   const seat = { ...options, ...place, preregistrationTtlMs: trial.options.preregistrationTtlMs }
   const workload = new Workload(store, options.partitions, thread, threads || 1, seat)
   await workload.resume()
-  return new Load(workload, { ...options, rate })
+  // Real brokers do not upload at the same moment, which would let the members share their work.
+  const phase = stateless > 0 ? (place.nodeId - 0.5) / stateless : undefined
+  return new Load(workload, { ...options, rate, phase })
 }
 
 /** Syncs the copy, so that the system does not write it during the measurement. */

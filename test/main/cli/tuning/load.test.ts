@@ -38,6 +38,24 @@ function assertNear(value: number, expected: number): void {
   assert.ok(Math.abs(value / expected - 1) < 0.04, `${value} is not near ${expected}`)
 }
 
+test('a warm-up ends with the start, and the phase places the calls of a fixed rate', async t => {
+  const pass = simulateClock(t)
+  const times: number[] = []
+  const lookup = (): Promise<void> => {
+    times.push(clock.monotonicMs())
+    return sleep(10)
+  }
+  const calls = { lookup, share: 1, callsByShard: [] } as never
+  const load = new Load(calls, { mix: { lookup: 1 }, callers: 2, rate: 1, phase: 0.25 })
+  void load.warmUp()
+  await pass(sleep(95))
+  assert.ok(times.splice(0).length > 5)
+  const startedAt = clock.monotonicMs()
+  load.start()
+  await pass(sleep(2000))
+  assert.deepEqual(times, [startedAt + 250, startedAt + 1250])
+})
+
 test('a thread makes its share of a fixed rate', async t => {
   const { perSecond, p99Ms } = await measure(t, { rate: 200, share: 0.5 })
   assert.equal(perSecond, 100)

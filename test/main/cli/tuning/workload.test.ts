@@ -148,6 +148,7 @@ test('with shared objects, each object and each consumer spans the shards', asyn
   const calls = new Workload(sharing, 1000, 0, 1, { ...seat, batches: 60, waiting: 96 })
   await Promise.all([calls.append(), calls.append()])
   assert.deepEqual(calls.appended, { objects: 2, batches: 120, commits: 16 })
+  assert.ok(calls.callsByShard.every(share => share > 0 && share < 1))
   const { batches, sharedObjects, leftOut } = mixOfMetrics(await sharing.metrics())
   assert.deepEqual([batches, sharedObjects, leftOut], [60, true, {}])
 
