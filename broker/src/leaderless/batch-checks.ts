@@ -1,6 +1,6 @@
 /**
- * Validates the batches of produce(). A few compressed bytes can take long, and this thread may also
- * run Raft. A batch is *dense* if it decompresses to more than its size pays for.
+ * Validates the batches of produce(). A few compressed bytes can take long, and this thread may
+ * also run Raft. A batch is *dense* if it decompresses to more than its size pays for.
  *
  * Invariants
  *  1. The batches of a partition get their outcomes in the order of the calls.

@@ -36,10 +36,16 @@ test('a known load gives its traffic, errors and bytes, until the log is closed'
     assert.deepEqual(errorsOf('Fetch'), { NONE: 1, OFFSET_OUT_OF_RANGE: 1 })
     assert.deepEqual(errorsOf('ListOffsets'), { NONE: 1 })
     assert.deepEqual(scrape.by('topic', 'received_records_total'), { [`${first.topicId}`]: 6 })
-    const sizes = ['received_bytes_total', 'object_bytes', 'object_used_bytes']
+    const sizes = [
+      'received_bytes_total',
+      'object_bytes',
+      'object_used_bytes',
+      'sent_bytes_total',
+      'fetched_bytes_total',
+    ]
     assert.deepEqual(
       sizes.map(name => scrape.sum(name) / batch.length),
-      [2, 2, 1],
+      [2, 2, 1, 1, 1],
     )
     assert.equal(scrape.sum('bucket_requests_total', { purpose: 'produce' }), 2)
   }

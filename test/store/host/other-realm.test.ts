@@ -15,10 +15,11 @@ test('ids, keys, values, objects and offsets may come from another realm', async
   await using store = await Metastore.open({ dataDir, objectStore, shards: 1, workers: 1 })
   const bytes: Uint8Array = runInNewContext('new Uint8Array(16).fill(7)')
   const own = Buffer.from(bytes)
-  const topicPartition = { topicId: bytes, partition: 0 }
+  const topicPartition = store.route({ topicId: bytes as never, partition: 0 })
+  assert.equal(topicPartition.topicId, '07070707-0707-0707-0707-070707070707')
   const notes = store.records('notes')
   await notes.put(topicPartition, bytes, bytes)
-  assert.ok(own.equals((await notes.get({ topicId: own, partition: 0 }, own)) as Uint8Array))
+  assert.ok(own.equals((await notes.get(topicPartition, own)) as Uint8Array))
 
   const objectId = await store.newObjectId(topicPartition)
   await store.objects.put(objectId, bytes)
