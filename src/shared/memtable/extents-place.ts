@@ -13,6 +13,14 @@ export interface LogEnds {
   nextOffset: number
 }
 
+/** The last few extents of a log, as its leader planned them at a sequence. */
+export interface LogTail {
+  sequence: number
+  firstOffset: number
+  nextOffset: number
+  readAtMs: number
+}
+
 /** It is itself the hints for the newest memtable, which spares a lookup a load. */
 export class ExtentsPlace extends ExtentHints {
   /** As in keys: topic UUID and partition, 20 bytes. Do not change it. */
@@ -21,6 +29,8 @@ export class ExtentsPlace extends ExtentHints {
   trail: number[] = NO_TRAIL
   /** The newest that a read has found (view/known-ends.ts). */
   ends: LogEnds | undefined = undefined
+  /** Only on a node without a replica (api/log-tails.ts). */
+  tail: LogTail | undefined = undefined
 
   constructor(tp: Uint8Array) {
     super()

@@ -39,6 +39,8 @@ test('waiting fetches share a poll, and read only when they may have enough', as
     2,
   )
   const reads = t.mock.method(engineOf(other).clusterShards[0], 'read').mock
+  // With this round trip, a busy machine does not make a shared read look slow.
+  t.mock.getter(engineOf(other), 'roundTripMs', () => 60_000)
   const held = polls.calls.at(-1)?.result
   await append(leader, { topicPartition: partitionOf(2) })
   assert.deepEqual([await held, reads.callCount()], [[], 0])
@@ -48,7 +50,8 @@ test('waiting fetches share a poll, and read only when they may have enough', as
     (await Promise.all(woken)).flatMap(basesOf),
     new Array(100).fill([1, 2, 3, 4, 5]),
   )
-  assert.equal(reads.callCount(), 100)
+  const fetchReads = reads.calls.filter(({ arguments: [name] }) => name === 'planFetch')
+  assert.equal(fetchReads.flatMap(({ arguments: [, queries] }) => queries as unknown[]).length, 100)
   await cluster.close(4)
   assert.deepEqual((await Promise.all(idle)).flatMap(basesOf), new Array(100).fill([]))
   await until('the leader has dropped the feed', () => !isWatched(leader))

@@ -148,10 +148,13 @@ class History {
   async check(name: string, reader: Reader, writing?: Promise<void>): Promise<void> {
     const dice = this.#dice
     const before = this.logs
+    const isAtTail = dice.chance(40)
     const requests = Array.from({ length: dice.whole(1, 8) }, (): Request => {
       const log = dice.below(PARTITIONS.length)
       const { startOffset, nextOffset } = before[log]
-      const offset = dice.pick([startOffset, nextOffset, dice.below(nextOffset + 3)])
+      const offset = isAtTail
+        ? Math.max(0, nextOffset - dice.pick([0, 0, 1, 5]))
+        : dice.pick([startOffset, nextOffset, dice.below(nextOffset + 3)])
       return {
         log,
         topicPartition: PARTITIONS[log],
@@ -160,7 +163,7 @@ class History {
       }
     })
     const maxBytes = dice.pick([0, 100, 3000, 1e6])
-    const options = { maxBytes, awaitWrites: dice.chance(50), ...PATIENT }
+    const options = { maxBytes, awaitWrites: !isAtTail && dice.chance(70), ...PATIENT }
     const [found] = await Promise.all([reader.planFetch(requests, options), writing])
     const plans = found.map(plan => ('extents' in plan ? plan : 'error'))
     if (!writing || !isDeepStrictEqual(plans, plansOf(before, requests, maxBytes))) {
@@ -203,7 +206,11 @@ async function runHistory(seed: number, setup: Setup, options: Partial<Metastore
     if (step % 15 === 0 && followers.length > 0) {
       engineOf(dice.pick(followers).owner).shards[0].owner.onLostRows()
     }
-    await Promise.all(readers.map(reader => dice.chance(40) && history.check(...reader)))
+    // Without a replica, the fetches of a reader share their reads.
+    const crowd = readers.flatMap(one =>
+      one[0].endsWith('replica') ? new Array<typeof one>(8).fill(one) : [one],
+    )
+    await Promise.all(crowd.map(reader => dice.chance(40) && history.check(...reader)))
     if (dice.chance(70)) continue
     await owner.shipTail(PATIENT)
     await replica.refresh()
