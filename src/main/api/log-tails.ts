@@ -48,3 +48,13 @@ export function areInTails(queries: readonly FetchQuery[]): boolean {
       tail !== undefined && offset >= tail.firstOffset && tail.readAtMs >= oldestMs,
   )
 }
+
+/** A recent sequence at which each log ended at the offset of its query; else undefined. */
+export function sequenceAtEnds(queries: readonly FetchQuery[]): number | undefined {
+  let sequence = Number.POSITIVE_INFINITY
+  for (const { place, offset } of queries) {
+    if (place.tail?.nextOffset !== offset) return undefined
+    sequence = Math.min(sequence, place.tail.sequence)
+  }
+  return areInTails(queries) ? sequence : undefined
+}

@@ -20,6 +20,8 @@ export interface OpenWait {
 }
 
 export class OpenWaits {
+  /** These are told of end() too. */
+  readonly onEnd: Set<OpenWait['end']> = new Set()
   readonly #waits = new Set<OpenWait>()
   readonly #woken = new Queue<OpenWait>()
   readonly #thread = new SharedThread()
@@ -70,5 +72,6 @@ export class OpenWaits {
   end(failure?: MetastoreError): void {
     this.#hasEnded = true
     for (const wait of this.#waits) wait.end(failure)
+    for (const onEnd of this.onEnd) onEnd(failure)
   }
 }
