@@ -12,6 +12,7 @@ import { OwnerLine } from '../../../src/main/attached/owner-line.ts'
 import { ForwardedReads } from '../../../src/main/cluster/forwarded-reads.ts'
 import { Transport } from '../../../src/main/net/transport.ts'
 import { RaftNode } from '../../../src/main/replication/raft-node.ts'
+import { nextTurn } from '../../../src/shared/clock.ts'
 import { until } from '../../support/until.ts'
 import { holdConfirmations, openCallers, steadyCluster } from '../callers.ts'
 import { Actor, outcomeOf, sharedWords, TP, text } from '../threads/actor.ts'
@@ -58,6 +59,14 @@ test('a barrier or a fetch of 100 extents makes one confirmation, wherever it ru
   }
   await assert.rejects(leader.readBarrier(TP as never), /partitions must be an array/)
   await assert.rejects(leader.readBarrier([TP], { signal: AbortSignal.abort('gone') }), /gone/)
+})
+
+test('reads from different callbacks of a turn share their confirmation', async t => {
+  await using cluster = await steadyCluster(3, false)
+  const asked = t.mock.method(RaftNode.prototype, 'readIndex').mock
+  const read = () => cluster.node(1).records('k').get(TP, 'a')
+  await Promise.all(Array.from({ length: 10 }, () => nextTurn().then(read)))
+  assert.equal(new Set(asked.calls.map(({ result }) => result)).size, 1)
 })
 
 test('a follower forwards only the reads that it has to', async t => {
