@@ -26,3 +26,9 @@ test('a member that lacks 2.4 MB is not sent many copies', { skip }, async () =>
 test('linearizable reads succeed with 320 ms between the members', { skip }, async () => {
   assert.equal((await runScenario({ scenario: 'farReads', electionTimeoutMs })).failed, 0)
 })
+
+test('appends, fetches and waits succeed at that distance, also when stateless', {
+  skip,
+}, async () => {
+  assert.equal((await runScenario({ scenario: 'farFetches', electionTimeoutMs })).failed, 0)
+})

@@ -73,6 +73,23 @@ export async function farReads(settings: Settings): Promise<Figures> {
   return figures
 }
 
+/** A stateless node appends, and it and two members fetch and wait, with 320 ms between all. */
+export async function farFetches(settings: Settings): Promise<Figures> {
+  const stateless = 4
+  const cluster = await WaymarkCluster.open(new Network(stateless, 320), settings)
+  await cluster.start(stateless)
+  await cluster.call(stateless, 'append')
+  // The last wait gets too few bytes, and so lasts for its whole time.
+  const waits = [{ waitMs: 500 }, { waitMs: 60_000 }, { waitMs: 10_000, minBytes: 1000 }]
+  let failed = 0
+  for (const [offset, wait] of waits.entries()) {
+    const fetches = [1, 2, stateless].map(node => cluster.call(node, 'fetch', offset, wait))
+    if (offset > 0) await sleep(2000).then(() => cluster.call(stateless, 'append'))
+    failed += (await Promise.all(fetches)).filter(hasRecord => !hasRecord).length
+  }
+  return { failed }
+}
+
 /** A member that lacks 2.4 MB returns on 20 Mbit/s, while the leader serves 200 reads a second. */
 export async function catchUp(settings: Settings): Promise<Figures> {
   const network = new Network(3, 40)

@@ -6,6 +6,8 @@ const FED = 'test/main/shard/fed-log-watches.test.ts'
 const SERVED = 'test/main/cluster/served-feeds.test.ts'
 const FETCH = 'test/store/append/plan-fetch.test.ts'
 const PARTIAL = 'test/store/append/partial.test.ts'
+const SHARED = 'test/store/append/shared-reads.test.ts'
+const SIMULATED = 'test/simulation/nodes/fetches.test.ts'
 
 export const WAIT_MUTANTS: readonly Mutant[] = [
   {
@@ -70,5 +72,47 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     find: 'return reads.holdsUpWrite',
     replacement: 'return false',
     test: [CLUSTER, 'more fetches than a connection takes'],
+  },
+  {
+    rule: 'a fetch shares only a read of its own consistency',
+    file: 'src/main/api/fetch-reader.ts',
+    find: 'this.#gatherers[consistency].get(shard)',
+    replacement: 'this.#gatherers.linearizable.get(shard)',
+    test: [SHARED, 'shared reads'],
+  },
+  {
+    rule: 'a fetch that keeps its order with writes is not gathered',
+    file: 'src/main/api/fetch-reader.ts',
+    find: 'if (call.passesWrites !== true) return false',
+    replacement: '',
+    test: [SHARED, 'shared reads'],
+  },
+  {
+    rule: 'a plan that the limit of a shared read has cut is read again',
+    file: 'src/main/api/shared-read.ts',
+    find: 'end > cutAt',
+    replacement: 'false',
+    test: [SHARED, 'shared reads'],
+  },
+  {
+    rule: 'a cold partition shares no further read',
+    file: 'src/main/api/shared-read.ts',
+    find: 'forgetTails(this.#queries)',
+    replacement: '',
+    test: [SHARED, 'shared reads'],
+  },
+  {
+    rule: 'a shared read is confirmed by a quorum',
+    file: 'src/main/api/shared-read.ts',
+    find: 'this.#queries, this.#consistency,',
+    replacement: "this.#queries, 'leader',",
+    test: [SIMULATED, 'no stale plan'],
+  },
+  {
+    rule: 'a change ends the delay of a late start',
+    file: 'src/main/api/late-starts.ts',
+    find: 'if (change.sequence > sequence) onChange()',
+    replacement: '',
+    test: [SIMULATED, 'commit together'],
   },
 ]

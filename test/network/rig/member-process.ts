@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { Build } from '../../../bench/harness/build.ts'
 import type {
+  FetchOptions,
   Metastore,
   MetastoreOptions,
   ObjectStore,
@@ -51,6 +52,23 @@ const CALLS = {
     const objects = [{ objectId, footerPosition: 100, sizeBytes: 100, extents }]
     const terms = [{ topicPartition, terms: [{ term: 1, startOffset: offset }] }]
     await store.addObjects({ objects, terms }, { onMisaligned: 'reject' })
+  },
+  async append() {
+    const topicPartition = partitionIn(0)
+    const batches = [
+      { topicPartition, position: 0, sizeBytes: 100, recordCount: 1, maxTimestamp: 1 },
+    ]
+    await store.append({
+      objectId: await store.newObjectId(topicPartition),
+      sizeBytes: 100,
+      batches,
+    })
+  },
+  /** Whether a broker's fetch gets the record. */
+  async fetch(offset: number, wait: FetchOptions) {
+    const options = { ...wait, awaitWrites: false, partial: true }
+    const [plan] = await store.planFetch([{ topicPartition: partitionIn(0), offset }], options)
+    return 'extents' in plan && plan.extents[0]?.baseOffset === offset
   },
   upload: (objectId: string, sizeBytes: number) =>
     store.objects.put(objectId, randomBytes(sizeBytes)),

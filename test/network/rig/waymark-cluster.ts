@@ -53,9 +53,16 @@ export class WaymarkCluster implements Cluster {
     return cluster
   }
 
+  /** A node that is not among the members is stateless. */
   async start(nodeId: number, host: number = nodeId): Promise<void> {
     const { checkout, members = MEMBERS, nameOf = peerAddress, s3 } = this.#settings
     const { electionTimeoutMs, isBroker } = this.#settings
+    const shared = {
+      members: members.map(id => ({ nodeId: id, host: nameOf(id), port: PEER_PORT })),
+      secret: 'the secret of a network without a way out',
+      ...(electionTimeoutMs !== undefined && { electionTimeoutMs }),
+    }
+    const listen = { host: peerAddress(host), port: PEER_PORT }
     const settings: MemberSettings = {
       checkout,
       kafka: isBroker ? { host: frontAddress(host), port: KAFKA_PORT } : undefined,
@@ -63,13 +70,9 @@ export class WaymarkCluster implements Cluster {
         dataDir: `node-${nodeId}`,
         clusterId: '22222222-2222-4222-8222-222222222222',
         ...(s3 ? { objectStore: 's3://bucket', s3 } : { objectStore: 'file:./bucket' }),
-        cluster: {
-          nodeId,
-          listen: { host: peerAddress(host), port: PEER_PORT },
-          members: members.map(id => ({ nodeId: id, host: nameOf(id), port: PEER_PORT })),
-          secret: 'the secret of a network without a way out',
-          ...(electionTimeoutMs !== undefined && { electionTimeoutMs }),
-        },
+        ...(members.includes(nodeId)
+          ? { cluster: { ...shared, nodeId, listen } }
+          : { stateless: shared }),
       },
     }
     const command = [process.execPath, '--no-warnings', PROGRAM, JSON.stringify(settings)]

@@ -21,6 +21,7 @@ export const MODELS: readonly string[] = [
   'test/simulation/core/simulation.test.ts',
   'test/simulation/garbage/garbage.test.ts',
   'test/simulation/nodes/bucket-faults.test.ts',
+  'test/simulation/nodes/fetches.test.ts',
   'test/simulation/nodes/nodes.test.ts',
   'test/simulation/nodes/progress.test.ts',
   'test/simulation/nodes/watches.test.ts',

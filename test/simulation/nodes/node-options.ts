@@ -10,6 +10,9 @@ import type { NodeSettings } from './settings.ts'
 /** Nothing is ever there: tables are read from the bucket. */
 export const NO_DIRECTORY = '/nonexistent'
 
+/** The id of the stateless node. The product would draw one that no seed decides. */
+export const STATELESS_ID = 99
+
 interface NodeOptions {
   readonly nodeId: number
   readonly settings: NodeSettings
@@ -26,6 +29,9 @@ export function checkedOptions(options: NodeOptions): CheckedOptions {
     settings
   const { logBytesMax, blockCacheBytesMax, tableMemoryBytesMax } = settings
   const ofNode = nodeId % 2 === 1 ? 'partition' : 'shard'
+  const network = { electionTimeoutMs, heartbeatIntervalMs, insecure: true, members: [...members] }
+  const { readLeases } = settings
+  const member = { ...network, nodeId, listen: addressOf(nodeId), readLeases, replicationFactor: 1 }
   const checked = checkOptions({
     writeOrder: settings.writeOrder === 'mixed' ? ofNode : settings.writeOrder,
     ...{ dataDir: NO_DIRECTORY, objectStore: bucket, logger, workers, readPath, durability },
@@ -34,17 +40,15 @@ export function checkedOptions(options: NodeOptions): CheckedOptions {
     ioThreads: { min: 1, max: 2 },
     clusterId: cluster.clusterId,
     shards: cluster.shards.length,
-    cluster: {
-      ...{ nodeId, electionTimeoutMs, heartbeatIntervalMs, replicationFactor: 1 },
-      listen: addressOf(nodeId),
-      readLeases: settings.readLeases,
-      insecure: true,
-      members: [...members],
-    },
+    ...(nodeId === STATELESS_ID ? { stateless: network } : { cluster: member }),
   })
   assert.ok(checked.cluster)
   // Memtables are smaller than callers may choose, and members may have been removed meanwhile.
-  return { ...checked, memtableBytesMax, cluster: { ...checked.cluster, replicationFactor } }
+  return {
+    ...checked,
+    memtableBytesMax,
+    cluster: { ...checked.cluster, nodeId, replicationFactor },
+  }
 }
 
 export function membersOf(nodeIds: readonly number[]): Member[] {

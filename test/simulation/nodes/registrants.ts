@@ -68,6 +68,12 @@ export class Registrants extends Callers {
     assert.equal(twice.length, 0, `a request to shard ${shard} was done twice: ${twice}`)
   }
 
+  /** Accepts an object that another caller has preregistered. */
+  accept(shard: number, objectId: string): void {
+    this.#registered[shard].add(objectId)
+    this.#taken.add(objectId)
+  }
+
   #think(): void {
     const { dice, settings } = this.#options
     this.afterThinking(() => {

@@ -1,7 +1,9 @@
 /** Calls of the public API that must succeed at the first attempt, however slow the cluster is. */
 import assert from 'node:assert/strict'
-import type { TopicPartition } from '../../../src/api.ts'
+import type { FetchOptions, TopicPartition } from '../../../src/api.ts'
 import type { Metastore } from '../../../src/main/api/metastore.ts'
+import { sleep } from '../../../src/shared/clock.ts'
+import { basesOf, requestOf } from '../../store/append/calls.ts'
 import { metastoreOf } from './persistent-calls.ts'
 import type { SimNode } from './sim-node.ts'
 import type { Stage } from './simulation.ts'
@@ -57,8 +59,15 @@ export async function succeed(
   })
 }
 
-export function partitionIn(store: Metastore, shard: number): TopicPartition {
-  for (let partition = 0; ; partition++) {
+export async function openStateless(stage: Stage): Promise<SimNode> {
+  const node = stage.addStateless()
+  stage.queue.after(0, () => node.start())
+  await until(stage, () => (node.open === undefined ? 'the stateless node is not open' : ''))
+  return node
+}
+
+export function partitionIn(store: Metastore, shard: number, first = 0): TopicPartition {
+  for (let partition = first; ; partition++) {
     if (store.shardOf({ topicId: TOPIC, partition }) === shard) return { topicId: TOPIC, partition }
   }
 }
@@ -75,7 +84,7 @@ export function burst(shard: number, bytes: number, valueBytes: number): Work {
   }
 }
 
-/** One call for each way that a call can take between the members. */
+/** One call for each way that a call can take between the members, apart from fetches(). */
 export function everyCall(shard: number): Record<string, Work> {
   let keys = 0
   return {
@@ -100,5 +109,27 @@ export function everyCall(shard: number): Record<string, Work> {
     readBarrier: store => store.readBarrier([partitionIn(store, shard)]),
     'flush, compact and shipTail': store =>
       Promise.all([store.flush({ shard }), store.compact({ shard }), store.shipTail({ shard })]),
+  }
+}
+
+/** Appends to a new log, and fetches from it as a broker does: at once, and after each kind of wait. */
+export function fetches({ registrants, settings }: Stage, shard: number): Work {
+  return async store => {
+    const topicPartition = partitionIn(store, shard, 1000 * store.nodeId)
+    const ids = await store.preregisterObjects(topicPartition, 3)
+    for (const id of ids) registrants.accept(shard, id)
+    const append = (offset: number) => store.append(requestOf(ids[offset], [{ topicPartition }]))
+    const expect = async (offset: number, wait: FetchOptions): Promise<void> => {
+      const options = { ...wait, awaitWrites: false, partial: true }
+      const both = [1, 2].map(() => store.planFetch([{ topicPartition, offset }], options))
+      assert.deepEqual((await Promise.all(both)).flatMap(basesOf), [[offset], [offset]])
+    }
+    await append(0)
+    await expect(0, { waitMs: 500 })
+    await Promise.all([expect(1, { waitMs: 3_600_000 }), append(1)])
+    // This append is too small to end the wait, so only the last read finds it.
+    const timeoutMs = settings.electionTimeoutMs
+    const appending = sleep(2 * timeoutMs).then(() => append(2))
+    await Promise.all([expect(2, { waitMs: 5 * timeoutMs, minBytes: 1000 }), appending])
   }
 }

@@ -6,6 +6,7 @@
  *  3. A member that returns catches up, and is sent each entry about once.
  *  4. A leader that fails silently is replaced in time, also under load.
  *  5. Members can be added and removed, and after each event the preferred leaders lead again.
+ *  6. Appends and fetches succeed, also on a stateless node, and a wait returns what came during it.
  */
 import assert from 'node:assert/strict'
 import { FRAME_HEADER_BYTES, FRAME_RAFT } from '../../../src/codec/net/frame-format.ts'
@@ -13,11 +14,21 @@ import { Dice } from '../../support/dice.ts'
 import { begun } from './fault-play.ts'
 import type { SimNode } from './sim-node.ts'
 import { type NodeOutcome, type Stage, simulateNodes } from './simulation.ts'
-import { begin, burst, everyCall, KIND, partitionIn, succeed, until } from './slow-calls.ts'
+import {
+  begin,
+  burst,
+  everyCall,
+  fetches,
+  KIND,
+  openStateless,
+  partitionIn,
+  succeed,
+  until,
+} from './slow-calls.ts'
 import { impose, kindOf, type SlowCondition, slowSettings } from './slow-conditions.ts'
 import { NO_CUT } from './tcp.ts'
 
-const SCENES = ['calls', 'burst', 'transfer', 'return', 'failover', 'members'] as const
+const SCENES = ['calls', 'burst', 'transfer', 'return', 'failover', 'members', 'fetches'] as const
 export type Scene = (typeof SCENES)[number]
 const FAILURES = ['vanishes', 'loses large packets', 'is mute in one shard'] as const
 
@@ -163,6 +174,17 @@ class SlowPlay implements Record<Scene, () => Promise<void>> {
       operators.calm()
     })
     await this.#stage.pass(1)
+  }
+
+  async fetches(): Promise<void> {
+    const stage = this.#stage
+    const stateless = await openStateless(stage)
+    // Meanwhile the node measures its round trips.
+    for (const [what, work] of Object.entries(everyCall(1))) {
+      await succeed(stage, what, [stateless], work)
+    }
+    const nodes = [...stage.nodes.filter(({ isGone }) => !isGone), stateless]
+    await succeed(stage, 'appends and fetches', nodes, fetches(stage, 0))
   }
 
   /** The leader of shard 0 fails while it sends a burst. @returns what ends the failure */
