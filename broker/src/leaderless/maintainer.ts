@@ -7,12 +7,13 @@
  *  2. At most WAITING_MAX rounds wait, however many calls come while one hangs.
  */
 import { clock, integer, readFields, Slots, sharedRuns, withDefault } from 'waymark/internal'
-import { newRoundMemory, Rewrites } from './maintenance.ts'
 import type { MaintainedTopic, MaintenanceReport } from './maintenance-types.ts'
 import { expectArray, invalid, type LogParts, type WritableStore } from './parts.ts'
-import { type RetainedLog, Retention } from './retention.ts'
+import { Retention } from './retention.ts'
 import { Round, type Rule } from './round.ts'
-import type { Topic } from './runs.ts'
+import type { MaintainedLog, Topic } from './runs.ts'
+import { ShardRewrites } from './shard-rewrites.ts'
+import { SparseObjects } from './sparse-objects.ts'
 
 const WAITING_MAX = 16
 /** Callers are asked for a round in this time, so older work is overdue. */
@@ -23,7 +24,7 @@ const SAFE_LIMIT = withDefault(-1, integer(-1))
 
 /** The logs of each shard, from a pass of retention that began at this monotonic time. */
 interface Retained {
-  readonly shards: ReadonlyMap<number, readonly RetainedLog[]>
+  readonly shards: ReadonlyMap<number, readonly MaintainedLog[]>
   readonly begunAtMs: number
 }
 
@@ -35,7 +36,8 @@ interface Waiting {
 
 export class Maintainer {
   readonly #parts: LogParts<WritableStore>
-  readonly #roundMemory = newRoundMemory()
+  readonly #shards = new Map<number, ShardRewrites>()
+  #lastRoundAtMs = 0
   readonly #retentions = new Slots(1)
   readonly #rewrites = new Slots(1)
   readonly #waiting: Waiting[] = []
@@ -46,7 +48,7 @@ export class Maintainer {
 
   constructor(parts: LogParts<WritableStore>) {
     this.#parts = parts
-    if (isStateless(parts.store)) return
+    if (parts.store.isStateless) return
     for (const rule of ['retention', 'merge', 'repack'] as const) {
       this.#noteCaughtUp(rule, this.#caughtUpAtMs)
     }
@@ -56,7 +58,7 @@ export class Maintainer {
   maintain(topics: readonly MaintainedTopic[]): Promise<MaintenanceReport> {
     const { store } = this.#parts
     const checked = checkTopics(store, topics)
-    if (isStateless(store)) {
+    if (store.isStateless) {
       const error = invalid('maintain() can do nothing on a stateless node; call it on each member')
       return Promise.resolve({ ...new Round(this.#parts).report, errors: [error] })
     }
@@ -102,7 +104,17 @@ export class Maintainer {
   }
 
   async #rewrite(round: Round, { shards, begunAtMs }: Retained): Promise<void> {
-    await new Rewrites(round, this.#roundMemory).run(shards)
+    const sparse = new SparseObjects(round, this.#lastRoundAtMs)
+    this.#lastRoundAtMs = clock.wallMs()
+    for (const [shard, logs] of shards) {
+      await round.attempt('merge', shard, () => this.#rewritesOf(shard).merge(round, logs))
+    }
+    // A later shard's merges may have left a shared object sparse for an earlier one.
+    for (const [shard, logs] of shards) {
+      await round.attempt('repack', shard, () =>
+        this.#rewritesOf(shard).repack(round, logs, sparse),
+      )
+    }
     const { behind, report } = round
     if (!behind.has('gather') && !behind.has('merge')) this.#noteCaughtUp('merge', begunAtMs)
     if (!behind.has('repack')) this.#noteCaughtUp('repack', begunAtMs)
@@ -111,6 +123,15 @@ export class Maintainer {
       0,
       Math.round(clock.monotonicMs() - this.#caughtUpAtMs - INTERVAL_MS),
     )
+  }
+
+  /** In a new term, the stored marks may be ahead of this node's memory. */
+  #rewritesOf(shard: number): ShardRewrites {
+    const term = this.#parts.store.leaderOf(shard)?.term
+    const known = this.#shards.get(shard)
+    const rewrites = known && known.term === term ? known : new ShardRewrites(shard, term)
+    this.#shards.set(shard, rewrites)
+    return rewrites
   }
 
   /** The metric counts from this time, so it also rises while no round ends. */
@@ -123,10 +144,6 @@ export class Maintainer {
       if (!this.#waiting.some(({ round }) => round.topicIds.has(id))) this.#topics.delete(id)
     }
   }
-}
-
-function isStateless(store: WritableStore): boolean {
-  return 'isStateless' in store && store.isStateless
 }
 
 function checkTopics(store: WritableStore, topics: readonly MaintainedTopic[]): Topic[] {

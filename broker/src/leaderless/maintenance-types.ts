@@ -23,9 +23,10 @@ export interface MaintenanceReport {
   writtenBytes: number
   /**
    * How long the oldest work that is left has been overdue. Work is due a minute after the last
-   * round without a failure began, so this is 0 while maintenance keeps up.
+   * round without a failure began, so this is 0 while maintenance keeps up. Every report
+   * of maintain() has it.
    */
-  backlogMs: number
+  backlogMs?: number
   /** The first 100 failures. The round has gone on after each, and the next one tries again. */
   errors: Error[]
 }

@@ -15,7 +15,7 @@ import { orNothing } from '../log/read/time-search.ts'
 import { inLayoutOrder } from '../upkeep/parts.ts'
 import { groupBy } from './collections.ts'
 import { LOGS_AT_ONCE, PAGE_EXTENTS_MAX, type Round } from './round.ts'
-import { type Topic, timeOf } from './runs.ts'
+import { type MaintainedLog, type Topic, timeOf } from './runs.ts'
 
 const LOGS_IN_STEP = 256
 /**
@@ -24,18 +24,8 @@ const LOGS_IN_STEP = 256
  */
 const BURST_EXTENTS = 128
 
-/** A partition after its retention. */
-export interface RetainedLog {
-  readonly route: PartitionRoute
-  readonly topic: Topic
-  startOffset: number
-  readonly nextOffset: number
-  /** The base offset of the extent with `startOffset`, if retention has read it. */
-  firstOffset: number | undefined
-}
-
 interface Cut {
-  readonly log: RetainedLog
+  readonly log: MaintainedLog
   readonly offset: number
   /** Infinity if it is unknown. */
   readonly extentCount: number
@@ -55,9 +45,9 @@ export class Retention {
   }
 
   /** @returns the logs of each shard, in the order in which objects have them */
-  async run(): Promise<Map<number, RetainedLog[]>> {
+  async run(): Promise<Map<number, MaintainedLog[]>> {
     const round = this.#round
-    const logs: RetainedLog[] = []
+    const logs: MaintainedLog[] = []
     for (const [shard, routes] of groupBy(await this.#ledPartitions(), route => route.shard)) {
       for (const some of inParts(routes, LOGS_IN_STEP, () => 1)) {
         if (!TURNS.hasTime()) await TURNS.later()
@@ -116,7 +106,16 @@ export class Retention {
       if (firstKept !== undefined || endOfStream) break
     }
     this.#firstPageSize = expiredCount + 1
-    const log = { route, topic, startOffset, nextOffset, firstOffset: undefined }
+    const log = {
+      route,
+      topic,
+      startOffset,
+      nextOffset,
+      firstOffset: undefined,
+      hasFailed: false,
+      unread: undefined,
+      outageCount: 0,
+    }
     const extentCount = isCutBySize ? Number.POSITIVE_INFINITY : expiredCount
     return { log, offset, extentCount, firstKept }
   }

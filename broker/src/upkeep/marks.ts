@@ -14,13 +14,20 @@ const MARK_ROWS = 'upkeep'
 export const MARKED_ROWS_MIN = 1000
 const VERSION = 1
 
+export function encodeMark(mark: unknown): Buffer {
+  return Buffer.concat([Uint8Array.of(VERSION), Buffer.from(JSON.stringify(mark))])
+}
+
+export function decodeMark<T>(value: Uint8Array | undefined): T | undefined {
+  return value?.[0] === VERSION ? JSON.parse(Buffer.from(value).toString('utf8', 1)) : undefined
+}
+
 /** From this node's replica: an older mark is as right as the newest. */
 export async function readMark<T>(
   partition: Partition,
   rule: RuleName,
 ): Promise<Partial<T> | undefined> {
-  const value = await partition.records(MARK_ROWS).get(rule, STALE_UPKEEP)
-  return value?.[0] === VERSION ? JSON.parse(Buffer.from(value).toString('utf8', 1)) : undefined
+  return decodeMark(await partition.records(MARK_ROWS).get(rule, STALE_UPKEEP))
 }
 
 /** A mark that is too large for the store's memtables is not written. */
@@ -30,7 +37,7 @@ export async function writeMark<T>(
   rule: RuleName,
   mark: T,
 ): Promise<void> {
-  const value = Buffer.concat([Uint8Array.of(VERSION), Buffer.from(JSON.stringify(mark))])
+  const value = encodeMark(mark)
   if (roomOfRow(rule.length + value.length) > store.writeRoomMax) return
   await unfenced.putMark(partition.records(MARK_ROWS), rule, value)
 }

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { TopicPartition } from 'waymark'
+import { clock } from 'waymark/internal'
 import { RECORD_GETS, RECORD_PUTS } from '../../../test/support/test-bucket.ts'
-import { batchOf, type LogKit, NOW, newTopic, openKit, readAll, sized } from './log-kit.ts'
+import { batchOf, fetched, type LogKit, NOW, newTopic, openKit, readAll, sized } from './log-kit.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -177,4 +178,65 @@ test('quiet partitions keep at most twice their bytes in the bucket', async t =>
     assert.ok(storedBytes >= liveBytes && storedBytes <= 2 * liveBytes, `${storedBytes} bytes`)
   }
   assert.equal(await readAll(log, quiet[7]), '0:quiet')
+})
+
+test('the neighbours of a lost object are merged, and its retries end after an hour', async t => {
+  await using log = kit.newLog()
+  const [tp] = newTopic()
+  const round = () => log.maintain([{ topicId: tp.topicId }])
+  await write(tp, ...each('a b c lost d e f'))
+  await kit.bucket.delete([`object/${(await kit.store.findByOffset(tp, 3)).objectId}`])
+  for (const rewritten of [6, 0]) {
+    const { rewrittenExtents, errors } = await round()
+    assert.deepEqual([rewrittenExtents, errors.length], [rewritten, 1])
+  }
+  assert.equal(await rangesOf(tp), '0-2 3-3 4-6')
+  assert.deepEqual(await fetched(log, [{ topicPartition: tp, offset: 4 }]), ['4:d 5:e 6:f'])
+  t.mock.method(clock, 'wallMs', () => Date.now() + HOUR_MS)
+  await round()
+  assert.deepEqual((await round()).errors, [])
+})
+
+test('extents stay if they are large enough, or as long as levelling is off', async () => {
+  await using off = kit.newLog({ levelling: false })
+  await using on = kit.newLog()
+  const [tp] = newTopic()
+  const topics = [{ topicId: tp.topicId }]
+  await write(tp, ...Array(40).fill(batchOf('a')), ...Array(2).fill(sized('large', 250_000)))
+  assert.equal((await off.maintain(topics)).rewrittenExtents, 0)
+  const mark = async () =>
+    Buffer.from((await kit.store.records('waymark-leaderless').get(tp, 'log')) ?? [])
+  assert.deepEqual(await mark(), Buffer.from('\x01{"mergedUpTo":0,"seenUpTo":42,"trimmed":[0,0]}'))
+  await on.maintain(topics)
+  assert.equal(await rangesOf(tp), '0-39 40-40 41-41')
+})
+
+test('deleted records leave the bucket within eight days, however few they are', async t => {
+  await using own = await openKit({ garbageDelayMs: 0 })
+  await using log = own.newLog({ levelling: false })
+  const [kept, removed, truncated] = [0, 1, 2].map(() => newTopic()[0])
+  await Promise.all([
+    log.produce(kept, sized('kept', 5000)),
+    log.produce(removed, batchOf('secret')),
+    ...each('secret rest').map(batch => log.produce(truncated, batch)),
+  ])
+  await own.store.removeTopics([removed.topicId])
+  await own.store.setStartOffset(truncated, 1)
+  const topics = [kept, truncated].map(({ topicId }) => ({ topicId }))
+  for (const [days, rewritten] of [
+    [0, 1],
+    [6, 0],
+    [8, 1],
+  ]) {
+    const later = t.mock.method(clock, 'wallMs', () => Date.now() + days * 24 * HOUR_MS)
+    await using restarted = own.newLog({ levelling: false })
+    assert.equal((await restarted.maintain(topics)).rewrittenExtents, rewritten)
+    later.mock.restore()
+  }
+  await own.store.flush()
+  await own.store.collectGarbage()
+  for (const { key } of (await own.bucket.list('object/')).objects) {
+    assert.ok(!Buffer.from((await own.bucket.get(key)) ?? []).includes('secret'))
+  }
+  assert.deepEqual([await readAll(log, kept), await readAll(log, truncated)], ['0:kept', '1:rest'])
 })

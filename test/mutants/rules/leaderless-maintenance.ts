@@ -3,12 +3,13 @@ import type { Mutant } from '../mutant.ts'
 
 const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
 const RETENTION = 'broker/test/leaderless/retention.test.ts'
+const COSTS = 'broker/test/leaderless/maintain-costs.test.ts'
 const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
 
 export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a merge verifies its sources',
-    file: 'broker/src/leaderless/rewriter.ts',
+    file: 'broker/src/leaderless/copies.ts',
     find: ' throw corrupt(extent)',
     replacement: ' corrupt(extent)',
     test: [MAINTAIN, 'damaged bytes are not copied'],
@@ -50,15 +51,43 @@ export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a run that was not read is not replaced',
-    file: 'broker/src/leaderless/rewriter.ts',
-    find: 'unreadCount === 0',
-    replacement: 'true',
+    file: 'broker/src/leaderless/copies.ts',
+    find: '!isCopied || isLeftAlone',
+    replacement: 'false',
     test: [MAINTAIN, 'damaged bytes are not copied'],
+  },
+  {
+    rule: 'only a wholly deleted batch loses its records',
+    file: 'broker/src/leaderless/copies.ts',
+    find: 'lastOffset >= startOffset',
+    replacement: 'lastOffset > startOffset',
+    test: [MAINTAIN, 'after a truncation inside'],
+  },
+  {
+    rule: 'a merge that has failed is tried again',
+    file: 'broker/src/leaderless/merges.ts',
+    find: 'log.unread ?? []',
+    replacement: '[]',
+    test: [MAINTAIN, 'damaged bytes are not copied'],
+  },
+  {
+    rule: 'an old object is emptied for any deleted record',
+    file: 'broker/src/leaderless/sparse-objects.ts',
+    find: '>= OLD_MS',
+    replacement: '>= Infinity',
+    test: [MAINTAIN, 'deleted records leave'],
+  },
+  {
+    rule: 'the sample shows what other shards have removed',
+    file: 'broker/src/leaderless/object-survey.ts',
+    find: 'return lost >',
+    replacement: 'return 0 >',
+    test: [COSTS, 'notices the waste'],
   },
   {
     rule: 'bytes of other shards count as used',
     file: 'broker/src/leaderless/sparse-objects.ts',
-    find: 'this.#parts.store.isSharedObject(objectId)',
+    find: 'this.#round.parts.store.isSharedObject(objectId)',
     replacement: 'false',
     test: [SHARED, 'large extents stay'],
   },

@@ -45,6 +45,7 @@ async function runSeed(clusters: TestCluster[], seed: number, history: History) 
     finalGaps: history.count({ errorCode: ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER }),
     expiries: history.count({ expires: true }),
     resumed: history.count({ type: 'setProducer' }),
+    merges: history.count({ type: 'merge' }),
     failovers: history.count({ type: 'failover' }),
   }
 }
@@ -68,7 +69,7 @@ test('each record is in the log once and in order, and no producer stops', async
   await runSeeds({
     count: seedCount('WAYMARK_LEADERLESS_SEEDS', 15),
     least: {
-      ...{ failedUploads: 2, commitsInDoubt: 2, duplicates: 5, lateRetries: 2 },
+      ...{ failedUploads: 2, commitsInDoubt: 2, duplicates: 5, lateRetries: 2, merges: 1 },
       ...{ finalGaps: 0.3, expiries: 0.3, resumed: 2, failovers: 0.2, sharedUploads: 1 },
     },
     async run(seed) {

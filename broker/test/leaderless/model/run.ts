@@ -15,6 +15,7 @@ const PRODUCERS = 8
 const PARTITIONS = 3
 const STEPS = 100
 const STEP_MS = 4
+const ROUNDS = 3
 /** A producer with so many unacknowledged records adds none. */
 const BACKLOG_MAX = 30
 
@@ -59,6 +60,7 @@ export class Run {
     const background = Promise.allSettled([
       failover?.then(() => brokers.failOver(this.#partition(0))),
       this.#consume(dice.fork(), 20),
+      ...BROKERS.map(broker => this.#maintain(broker)),
     ])
     for (let step = 0; step < STEPS; step++) {
       for (const [id, producer] of this.#producers.entries()) {
@@ -111,6 +113,16 @@ export class Run {
     const topics = [{ topicId: this.#topicId }]
     await this.#brokers.call(this.#dice.pick(BROKERS), log => log.maintain(topics))
     for (const producer of producers) for (const broker of BROKERS) producer.disconnect(broker)
+  }
+
+  /** These rounds meet the producers, the consumer and the failover. */
+  async #maintain(broker: number): Promise<void> {
+    for (let left = ROUNDS; left > 0; left--) {
+      await sleep((STEPS * STEP_MS) / ROUNDS)
+      const topics = [{ topicId: this.#topicId }]
+      const report = await this.#brokers.call(broker, log => log.maintain(topics))
+      if (report?.writtenObjects) this.#note({ type: 'merge', broker })
+    }
   }
 
   async #consume(dice: Dice, fetches: number): Promise<void> {
