@@ -2,7 +2,7 @@
  * Consumer groups of one member, because kafkajs reads only in a group. Each consumer is told that
  * it is alone, and assigns all partitions to itself. Committed offsets are records of the store.
  */
-import type { Metastore } from '../../src/index.ts'
+import type { Metastore } from 'waymark'
 import type { Handlers } from './messages.ts'
 import type { Topics } from './topics.ts'
 

@@ -1,20 +1,20 @@
-/** `npm run dev -- leaderless [PORT]` runs three brokers on a temporary directory, until Ctrl-C. */
+/** Runs three brokers on a temporary directory, until Ctrl-C. */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { extname, join } from 'node:path'
 
 const firstPort = Number(process.argv[2] ?? 9092)
 if (!Number.isInteger(firstPort) || firstPort < 1 || firstPort > 65_530) {
-  console.error('usage: npm run dev -- leaderless [PORT], where PORT is the first of six ports')
+  console.error('usage: leaderless [PORT], where PORT is the first of six ports')
   process.exit(2)
 }
 
 const directory = await mkdtemp(join(tmpdir(), 'leaderless-'))
-const brokers = [1, 2, 3].map(nodeId =>
-  fork(new URL('./node.js', import.meta.url), [directory, `${firstPort}`, `${nodeId}`]),
-)
+// The example runs both as TypeScript and compiled.
+const program = new URL(`./node${extname(import.meta.url)}`, import.meta.url)
+const brokers = [1, 2, 3].map(nodeId => fork(program, [directory, `${firstPort}`, `${nodeId}`]))
 const exits = brokers.map(broker => once(broker, 'exit'))
 const stop = (): void => {
   for (const broker of brokers) broker.kill()

@@ -1,5 +1,8 @@
-/** The requests and responses, each in one version. Their fields are named as the log's are. */
-import type { Value } from './wire.ts'
+/**
+ * The requests and responses, most in one version. Their fields are named as the log's are.
+ * These versions have no leader epochs. If you add one that has, always give the epoch 0.
+ */
+import type { Type, Value } from './wire.ts'
 
 export const HEADER = { key: 'i16', version: 'i16', correlationId: 'i32', clientId: 'str' } as const
 const ERROR = { errorCode: 'i16' } as const
@@ -9,10 +12,22 @@ const MEMBER = { group: 'str', generation: 'i32', memberId: 'str' } as const
 const topicsOf = <const Fields>(fields: Fields) =>
   [{ name: 'str', partitions: [{ partition: 'i32', ...fields }] }] as const
 
+export interface Api {
+  readonly key: number
+  readonly version: number
+  /** The last version that is served. Default: `version`. */
+  readonly versionMax?: number
+  /** The first version of each top-level field that `version` lacks. */
+  readonly since?: Readonly<Record<string, number>>
+  readonly request: Readonly<Record<string, Type>>
+  readonly response: Readonly<Record<string, Type>>
+}
+
 // biome-ignore format: a table
 export const APIS = {
   produce: {
-    key: 0, version: 3,
+    // franz-go pipelines its batches only from version 4 on.
+    key: 0, version: 3, versionMax: 4,
     request: { transactionalId: 'str', acks: 'i16', timeoutMs: 'i32', topics: topicsOf({ records: 'bytes' }) },
     response: { topics: topicsOf({ ...ERROR, baseOffset: 'i64', appendTime: 'i64' }), throttleMs: 'i32' },
   },
@@ -55,13 +70,14 @@ export const APIS = {
   },
   findCoordinator: { key: 10, version: 0, request: {}, response: { ...ERROR, ...ADDRESS } },
   joinGroup: {
-    key: 11, version: 0,
+    // librdkafka looks for version 0, and Java 4.0.0 needs version 2.
+    key: 11, version: 0, versionMax: 2, since: { rebalanceMs: 1, throttleMs: 2 },
     request: {
-      group: 'str', sessionMs: 'i32', memberId: 'str', protocolType: 'str',
+      group: 'str', sessionMs: 'i32', rebalanceMs: 'i32', memberId: 'str', protocolType: 'str',
       protocols: [{ protocol: 'str', subscription: 'bytes' }],
     },
     response: {
-      ...ERROR, generation: 'i32', protocol: 'str', leaderId: 'str', memberId: 'str',
+      throttleMs: 'i32', ...ERROR, generation: 'i32', protocol: 'str', leaderId: 'str', memberId: 'str',
       members: [{ memberId: 'str', subscription: 'bytes' }],
     },
   },
@@ -82,6 +98,7 @@ export const APIS = {
 export const API_VERSIONS = {
   key: 18,
   version: 0,
+  request: {},
   response: { ...ERROR, apis: [{ key: 'i16', min: 'i16', max: 'i16' }] },
 } as const
 
@@ -90,6 +107,10 @@ export type ApiName = keyof typeof APIS
 
 /** What a handler may ask of its connection. */
 export interface Exchange {
+  /** The client's IP address, and the id that it gives itself. */
+  readonly client: string
+  /** Aborts when the connection has closed. */
+  readonly signal: AbortSignal
   /** The next request is read when these have resolved. Add them before the first `await`. */
   readonly pauses: Promise<unknown>[]
   /** Is called when the response's bytes are no longer needed. */

@@ -2,8 +2,8 @@
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { LeaderlessLog } from '../../broker/src/leaderless.ts'
-import { Metastore } from '../../src/index.ts'
+import { Metastore } from 'waymark'
+import { LeaderlessLog } from 'waymark/leaderless'
 import { createBroker } from './broker.ts'
 import { Topics } from './topics.ts'
 
@@ -17,6 +17,8 @@ const host = '127.0.0.1'
 const addressOf = (id: number) => ({ nodeId: id, host, port: firstPort + id - 1 })
 const members = [1, 2, 3].map(id => ({ nodeId: id, host, port: addressOf(id).port + 3 }))
 const warn = (error: Error): void => console.error(`broker ${nodeId}: ${error.message}`)
+const print = ({ err, ...details }: { err?: Error }, message: string): void =>
+  console.error(`broker ${nodeId}: ${message}`, JSON.stringify({ cause: err?.message, ...details }))
 process.on('disconnect', () => process.exit())
 
 const store = await Metastore.open({
@@ -25,6 +27,8 @@ const store = await Metastore.open({
   shards: 3,
   // A broker then uploads one object in each interval, and not one for each shard.
   sharedObjects: true,
+  // The log reports failed uploads and corrupt batches here. Clients get only an error code.
+  logger: { debug() {}, info() {}, warn: print, error: print },
   cluster: { nodeId, listen: { host, port: members[nodeId - 1].port }, members },
 })
 const log = new LeaderlessLog(store, { uploadIntervalMs: 20 })

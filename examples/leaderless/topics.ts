@@ -1,6 +1,6 @@
 /** The topics. An id is a hash of the name, so no Produce or Fetch waits for a lookup. */
 import { createHash } from 'node:crypto'
-import type { Metastore, TopicPartition } from '../../src/index.ts'
+import type { Metastore, TopicPartition } from 'waymark'
 
 const UNKNOWN_TOPIC_OR_PARTITION = 3
 /** The names are records of this partition. */

@@ -7,16 +7,20 @@ import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readdirSync, readFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { promisify } from 'node:util'
 import kafkajs from 'kafkajs'
+import { ERROR } from '../../../broker/src/protocol/errors.ts'
+import { batchBytes } from '../../../broker/test/batches.ts'
 import { isInstalled } from '../../../broker/test/clients/programs.ts'
 import { skipFor } from '../../../broker/test/peers.ts'
+import { call } from '../../../broker/test/support/kit.ts'
 import type { Handlers } from '../../../examples/leaderless/messages.ts'
 import { kafkaServer } from '../../../examples/leaderless/server.ts'
+import { isUuid } from '../../../src/codec/uuid.ts'
 import { freeBasePort } from '../../support/free-ports.ts'
 import { projectRoot } from '../../support/project-root.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -72,6 +76,35 @@ async function useKafkajs(t: TestContext, port: number): Promise<void> {
   assert.deepEqual(await read(), ['0/1 milk', '1/1 milk', '2/1 milk'])
 }
 
+/** Breaks the bucket's folder of objects for one upload, and then corrupts a stored batch. */
+async function causeFailures(objects: string, port: number): Promise<void> {
+  const records = [batchBytes({ values: ['fragile'], timestamps: [Date.now()] })]
+  const produce = async (): Promise<number> => {
+    const topicData = [{ name: 'broken', partitionData: [{ index: 0, records }] }]
+    const { responses } = await call(`${HOST}:${port}`, 'Produce', 3, { acks: -1, topicData })
+    return responses[0].partitionResponses[0].errorCode
+  }
+  await rename(objects, `${objects}-aside`)
+  await writeFile(objects, '')
+  await until('an upload fails', async () => (await produce()) === ERROR.KAFKA_STORAGE_ERROR)
+  await rm(objects)
+  await rename(`${objects}-aside`, objects)
+
+  await until('a batch is stored', async () => (await produce()) === ERROR.NONE)
+  for (const name of readdirSync(objects).filter(isUuid)) {
+    const bytes = await readFile(join(objects, name))
+    const at = bytes.indexOf('fragile')
+    if (at >= 0) await writeFile(join(objects, name), bytes.fill(0, at, at + 1))
+  }
+  // Broker 2 does not have the batch in its cache.
+  const topics = [{ topic: 'broken', partitions: [{ fetchOffset: 0, partitionMaxBytes: 1000 }] }]
+  await until('a read fails', async () => {
+    const { responses } = await call(`${HOST}:${port + 1}`, 'Fetch', 4, { maxBytes: 1000, topics })
+    const [{ errorCode }] = responses[0].partitions
+    return errorCode !== ERROR.NONE && errorCode !== ERROR.NOT_LEADER_OR_FOLLOWER
+  })
+}
+
 test('one command starts three brokers', TIMEOUT, async t => {
   const port = await freeBasePort([1, 2, 3, 4, 5])
   const example = await launch(t, port)
@@ -93,6 +126,13 @@ test('one command starts three brokers', TIMEOUT, async t => {
   })
 
   await t.test('kafkajs writes, reads, and goes on at its offsets', t => useKafkajs(t, port))
+
+  await t.test('a failed upload and a corrupt batch are printed', async () => {
+    const [data] = readdirSync(example.directory).filter(name => name.startsWith('leaderless-'))
+    await causeFailures(join(example.directory, data, 'bucket/object'), port)
+    await until(() => example.output.includes('broker 1: the log could not upload an object'))
+    await until(() => /broker 2: .*could not read records.*corrupt/is.test(example.output))
+  })
 
   const skip = skipFor(isInstalled(['kcat', '-V']) ? undefined : 'kcat is not installed')
   await t.test("the README's commands work, also after a broker is killed", { skip }, async () => {
@@ -148,10 +188,6 @@ test("a connection obeys a handler's pause, and releases each response", TIMEOUT
 test('the example imports only the public API', () => {
   for (const file of readdirSync(FOLDER)) {
     const text = readFileSync(join(FOLDER, file), 'utf8')
-    assert.doesNotMatch(
-      text,
-      / from '(?!node:|\.\/|\.\.\/\.\.\/(src\/index|broker\/src\/leaderless)\.ts')/,
-      file,
-    )
+    assert.doesNotMatch(text, / from '(?!node:|\.\/|waymark(\/leaderless)?')/, file)
   }
 })

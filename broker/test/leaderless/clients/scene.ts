@@ -51,10 +51,11 @@ export class Scene implements Place, AsyncDisposable {
     for (const [i, port] of ports.entries()) {
       const note: Note = event => this.note({ broker: i + 1, ...event })
       const log = faultyLog(this.store, this.#faultOf, note)
-      const listener = createBroker(this.store, log, topics, () => {
+      const liveBrokers = () => {
         note({ type: 'metadata', leader: this.leader })
         return [this.leader, 3, 3 - this.leader].map(addressOf)
-      })
+      }
+      const listener = createBroker(this.store, log, topics, liveBrokers, (ids, _, at) => ids[at])
       listener.on('connection', socket => this.#sockets[i].push(socket))
       listener.on('clientError', error => note({ type: 'disconnect', error: `${error}` }))
       this.logs.push(log)
