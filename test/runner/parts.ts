@@ -30,8 +30,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   leaderless: {
     subject: 'LeaderlessLog, its example, or the rules of append()',
-    installs: CLIENTS,
-    tests: /^(broker\/test\/leaderless\/|test\/programs\/examples\/leaderless)/,
+    installs: [...CLIENTS, 'ceph'],
+    tests: /^(broker\/test\/(releases\/)?leaderless|test\/programs\/examples\/leaderless)/,
   },
   storage: {
     subject: 'tables, recovery, garbage collection or a kind of bucket',

@@ -24,7 +24,7 @@ install_programs() {
 }
 
 install_go() {
-  (cd $here/go && "${go_build[@]}" -o "$1/" ./factor ./franz ./quotas ./sarama ./steered)
+  (cd $here/go && "${go_build[@]}" -o "$1/" ./driven ./factor ./franz ./quotas ./sarama ./steered)
 }
 
 # Debian's packages are unpacked, not installed, so this needs no root. They have no modules.

@@ -23,6 +23,12 @@ export interface Case {
 
 const TIMEOUT_MS = 10_000
 
+/** Whether the producer sends a partition's next batch before it has the previous response. */
+function pipelines({ deliveries }: Producer, kind: Client['kind']): boolean {
+  if (kind === 'franz-go') return deliveries.acknowledged.has('before')
+  return kind === 'java' || kind === 'librdkafka'
+}
+
 /** Sends a record, and waits until its object has met the fault. */
 async function hit(scene: Scene, producer: Producer, value: string, fault: Fault): Promise<void> {
   scene.faults.set(value, fault)
@@ -37,7 +43,7 @@ function pipelined(...faults: Fault[]): Play {
     for (const [i, fault] of faults.entries()) {
       const beforeUpload = () => held.then(fault.beforeUpload)
       await hit(scene, producer, `record-${i}`, { ...fault, beforeUpload })
-      if (kind === 'kafkajs') release()
+      if (!pipelines(producer, kind)) release()
     }
     release()
   }
@@ -53,7 +59,7 @@ function moved(step: 'beforeUpload' | 'afterCommit', hanging: number, further: n
     producer.send('beside', 1)
     await producer.settle()
     const { held, release } = scene.gate()
-    for (let i = 0; i < (kind === 'kafkajs' ? 1 : hanging); i++) {
+    for (let i = 0; i < (pipelines(producer, kind) ? hanging : 1); i++) {
       const fault = { afterCommit: () => scene.disconnect(1), [step]: () => held }
       await hit(scene, producer, `hanging-${i}`, fault)
     }

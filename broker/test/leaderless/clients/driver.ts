@@ -17,8 +17,8 @@ import type { Note } from '../rig/history.ts'
 import type { LogRecord } from '../rig/records.ts'
 
 export interface Client {
-  /** Only Java and librdkafka pipeline batches, time them out, and consume without a group. */
-  readonly kind: 'java' | 'librdkafka' | 'kafkajs'
+  /** kafkajs consumes only in a group. */
+  readonly kind: 'java' | 'librdkafka' | 'kafkajs' | 'franz-go' | 'sarama'
   readonly command: readonly string[]
 }
 

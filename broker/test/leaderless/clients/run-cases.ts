@@ -30,13 +30,13 @@ export async function runCases(t: TestContext, client: Client): Promise<void> {
         await play(await scene.start())
       }),
     )
-  const isKafkajs = client.kind === 'kafkajs'
+  const hasTimeout = client.kind !== 'kafkajs' && client.kind !== 'sarama'
   const runs = Object.entries(CASES)
-    .filter(([, { timeoutMs }]) => !isKafkajs || timeoutMs === undefined)
+    .filter(([, { timeoutMs }]) => hasTimeout || timeoutMs === undefined)
     .map(([name, one]) =>
       run(name, one.forgets ? forgetful : lasting, scene => playCase(scene, driver, one)),
     )
-  if (!isKafkajs) {
+  if (client.kind !== 'kafkajs') {
     runs.push(run('an imported log is read and searched', lasting, at => searchLog(at, driver)))
   }
   await Promise.all(runs)
