@@ -105,6 +105,31 @@ test('ten times the objects cost a collection no more blocks', async () => {
   }
 })
 
+test('ten times the waiting objects cost a round no more blocks, and a restart loses none', async () => {
+  const measure = async (waiting: number): Promise<number[]> => {
+    await using scene = await Scene.open(SMALL + 2000)
+    const { store } = scene
+    await store.checkpoint('first')
+    await store.setStartOffset(TP, 100)
+    await store.checkpoint('second')
+    await store.setStartOffset(TP, 100 + waiting)
+    for (let made = 0; made < waiting; made += 500) await store.preregisterObjects(TP, 500)
+    await store.flush()
+    await store.compact()
+    await scene.collect(0)
+    const idle = await scene.collect(0)
+    await store.deleteCheckpoint('first')
+    const due = await scene.collect(100)
+    await store.deleteCheckpoint('second')
+    await scene.reopen()
+    await scene.collect(waiting)
+    return [idle, due]
+  }
+  const [few, many] = [await measure(500), await measure(5000)]
+  assert.deepEqual([few[0], many[0]], [0, 0])
+  assert.ok(many[1] <= 1.1 * few[1] + 2, `${few}; ${many}`)
+})
+
 test('what waits at a restart is collected later, with a mark or a damaged one', async () => {
   // The shard must stay large enough for a mark when a compaction drops the deleted rows.
   await using scene = await Scene.open(SMALL + 2000)

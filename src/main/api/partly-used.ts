@@ -29,7 +29,7 @@ export async function partlyUsedPage(
   const checked = checkRanges(ranges)
   clusterShards[shard].expectReplica()
   const page = await readObjects(clusterShards[shard].local, checked, 'partly used')
-  const objects = page.objects.map(({ isPreregistered, ...object }) => object)
+  const objects = page.objects.map(({ isPreregistered, sequence, ...object }) => object)
   return { objects, left: [...page.left], rowCount: page.rowCount }
 }
 

@@ -14,8 +14,11 @@ const RANGES_MAX = 2048
 
 export class IdRanges {
   #ranges: IdRange[] = []
+  readonly #kept: number
 
-  constructor(ranges: readonly IdRange[] = []) {
+  /** @param kept how many ranges are left whenever the set has grown to twice as many */
+  constructor(ranges: readonly IdRange[] = [], kept: number = RANGES_MAX) {
+    this.#kept = kept
     this.addAll(ranges)
   }
 
@@ -25,19 +28,19 @@ export class IdRanges {
 
   addAll(ranges: readonly IdRange[]): void {
     for (const range of ranges) {
-      if (this.#ranges.push(range) >= 2 * RANGES_MAX) this.#ranges = this.list()
+      if (this.#ranges.push(range) >= 2 * this.#kept) this.#ranges = this.list(this.#kept)
     }
   }
 
-  /** At most RANGES_MAX, ascending and without overlaps. */
-  list(): IdRange[] {
+  /** Ascending and without overlaps. */
+  list(countMax: number = RANGES_MAX): IdRange[] {
     const sorted = this.#ranges.toSorted(([a], [b]) => (a < b ? -1 : Number(a > b)))
     const apart = joined(sorted, (before, i) => sorted[i][0] <= before[1])
-    if (apart.length <= RANGES_MAX) return apart
+    if (apart.length <= countMax) return apart
     const gaps = apart.slice(1).map(([first], i) => {
       return { at: i + 1, ms: timeOf(first) - timeOf(apart[i][1]) }
     })
-    const closed = gaps.sort((a, b) => a.ms - b.ms).slice(0, apart.length - RANGES_MAX)
+    const closed = gaps.sort((a, b) => a.ms - b.ms).slice(0, apart.length - countMax)
     const places = new Set(closed.map(({ at }) => at))
     return joined(apart, (_, i) => places.has(i))
   }

@@ -13,7 +13,7 @@ import { isCorruption, isNewerFormat } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { bucketOf } from '../threads/io-pool.ts'
-import type { ObjectWatch } from './object-watch.ts'
+import { type IdRange, IdRanges } from './id-ranges.ts'
 import type { StorageContext } from './storage-context.ts'
 
 /** A shard with fewer rows in its tables is read sooner than a mark. */
@@ -48,13 +48,13 @@ export class UnusedMark {
 
   /**
    * Puts the newest mark that is flushed.
-   * @param watch its `ids` have all unused objects up to its sequence
+   * @param unused has all unused objects up to `sequence`
    * @throws the error of the bucket
    */
-  async update(watch: ObjectWatch): Promise<void> {
+  async update(sequence: number, unused: readonly IdRange[]): Promise<void> {
     if (!this.#isLarge) return
     const { uuid: shard, visibleSequence: seenUpTo } = this.#shard
-    const present = { file: { shard, sequence: watch.sequence, ids: watch.ids.list() }, seenUpTo }
+    const present = { file: { shard, sequence, ids: new IdRanges(unused).list() }, seenUpTo }
     const flushed = [present, this.#waiting].find(
       mark => mark !== undefined && mark.seenUpTo <= this.#flushedSequence,
     )

@@ -22,12 +22,13 @@ import { tenureOf } from '../shard/tenures.ts'
 
 const ID = '07070707-0707-4707-8707-070707070707'
 const FIRST_ID = '00000000-0000-0000-0000-000000000000'
+const SHARED_ID = '01010101-0101-4101-8101-010101010101'
 const TTL_MS = 500
 const DELAY_MS = 1000
 
 function unused(updatedAt: number, isPreregistered: boolean): CollectableObject {
   const sizes = { sizeBytes: 9, footerPosition: 0, dataBytes: 0, usedBytes: 0, extentCount: 0 }
-  return { objectId: ID, ...sizes, updatedAt, isPreregistered }
+  return { objectId: ID, ...sizes, updatedAt, isPreregistered, sequence: 3 }
 }
 
 const GARBAGE = unused(1, false)
@@ -41,6 +42,8 @@ class Fixture {
   nextTableId = 1
   nextDueAt: number | null = null
   hasRemains = false
+  objectsUpTo = 3
+  elders: string[] = []
   found: Partial<CollectableObjects> = {}
   /** What the bucket and the shard were asked for, in order. */
   readonly asked: string[] = []
@@ -73,7 +76,7 @@ class Fixture {
         },
         readUnchanged: async (name: string, ids: unknown[], sequence: number) => {
           ask(`${name} at ${sequence}`)
-          return ids.map(() => 'garbage')
+          return ids.map(() => (sequence >= GARBAGE.sequence ? 'garbage' : 'used'))
         },
       },
       owner: { confirmLeading: () => this.confirmLeading() },
@@ -105,9 +108,9 @@ class Fixture {
         return {
           ...counts,
           relatives: [],
-          elders: [],
+          elders: this.elders,
           sizeBytes: 0,
-          objectsUpTo: 3,
+          objectsUpTo: this.objectsUpTo,
           nextDueAt,
           hasRemains,
         }
@@ -115,7 +118,8 @@ class Fixture {
     }
     const context = {
       ...{ clusterId: SHARD_UUID, io, log: { term: () => 2 }, claim: { check: async () => {} } },
-      holds: new ObjectHolds(() => []),
+      holds: new ObjectHolds(() => [], SHARED_ID),
+      dataFormat: { current: 5 },
       options: { garbageDelayMs: DELAY_MS, preregistrationTtlMs: TTL_MS, logger: SILENT },
     }
     Object.assign(clock, { wallMs: () => this.now, monotonicMs: () => this.now })
@@ -174,6 +178,41 @@ test('a preregistration expires when its time is over, and no earlier', async ()
     await fixture.collector.collect(false)
     assert.equal(fixture.asked.includes('expireObjects'), ageMs === TTL_MS)
   }
+})
+
+test('a row that waits is not read again until it is due', async () => {
+  const cases: [CollectableObject, waits: Partial<Fixture>, isDue: Partial<Fixture>][] = [
+    [GARBAGE, { objectsUpTo: 2 }, { objectsUpTo: 3 }],
+    [unused(10_000, true), { now: 9999 + TTL_MS }, { now: 10_000 + TTL_MS }],
+    [{ ...GARBAGE, objectId: SHARED_ID }, { elders: [ID] }, { elders: [] }],
+  ]
+  for (const [object, waits, isDue] of cases) {
+    // Each part of a retirement is such a round, too.
+    const fixture = Object.assign(new Fixture(), waits, { hasRemains: true })
+    fixture.found = { objects: [object] }
+    const collect = async (isDryRun: boolean): Promise<number> => {
+      const report = await fixture.collector.collect(isDryRun)
+      return report.objects + report.expiredPreregistrations
+    }
+    for (const isDryRun of [false, true, false]) assert.equal(await collect(isDryRun), 0)
+    assert.deepEqual(fixture.scannedFrom, [FIRST_ID])
+    Object.assign(fixture, isDue)
+    for (const isDryRun of [true, false]) assert.equal(await collect(isDryRun), 1)
+  }
+})
+
+test('garbage that becomes due during a long scan makes another round due', async () => {
+  const fixture = new Fixture()
+  fixture.objectsUpTo = 2
+  fixture.found = { objects: [GARBAGE], next: ID }
+  fixture.before = () => {
+    fixture.now += 5_000
+  }
+  assert.equal((await fixture.collector.collect(false)).isDone, false)
+  fixture.objectsUpTo = 3
+  fixture.found = {}
+  assert.equal((await fixture.collector.collect(false)).isDone, true)
+  assert.ok(fixture.collector.isDue)
 })
 
 test('a round that fails among the objects still collects retired clusters', async () => {

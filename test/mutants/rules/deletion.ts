@@ -278,6 +278,13 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     test: ['test/store/garbage.test.ts', 'goes once that is flushed'],
   },
   {
+    rule: "the collector's mark has the objects that wait",
+    file: 'src/main/storage/garbage-collector.ts',
+    find: ', ...this.#waiting.all()',
+    replacement: '',
+    test: ['test/store/garbage-costs.test.ts', 'what waits at a restart'],
+  },
+  {
     rule: 'a preregistration is kept until it expires',
     file: 'src/main/storage/garbage-collector.ts',
     find: 'clock.wallMs() - options.preregistrationTtlMs)',
