@@ -15,7 +15,9 @@
 
 import type { Manifest, TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes } from '../../codec/bytes.ts'
+import { ROW_TYPE } from '../../codec/keys.ts'
 import type { KeyRange } from '../../shared/bucket/io-tasks.ts'
+import { mayHave } from '../../shared/tables/table-forms.ts'
 
 const L0_TABLES = 4
 /** With more tables in level 0, compactions are falling behind and run at full speed. */
@@ -29,6 +31,12 @@ const DELETES_MIN = 1000
 const HIDDEN_MIN = { bytes: 4 * 1024 * 1024, share: 0.25 }
 /** A job for the sake of deletes reads at most so many rows for each of them. */
 const ROWS_PER_DELETE_MAX = 100
+/**
+ * The limit for large jobs with extents in a busy shard. Under retention, nearly every flush is
+ * half deletes, and would rewrite the levels below it.
+ */
+const BUSY_ROWS_PER_DELETE_MAX = 4
+const LARGE_JOB_ROWS = 200_000
 
 export type LevelState = Pick<Manifest, 'tables' | 'compactionCursors'>
 
@@ -52,10 +60,12 @@ export interface CompactionJob {
 /**
  * The next job; undefined while there is none to do.
  * @param oldestSnapshot the sequence of the oldest live snapshot
+ * @param isIdle the shard takes too few writes for later compactions to free its space
  */
 export function pickCompaction(
   state: LevelState,
   oldestSnapshot: number = Number.POSITIVE_INFINITY,
+  isIdle = false,
 ): CompactionJob | undefined {
   let level = -1
   let highest = 1
@@ -66,12 +76,16 @@ export function pickCompaction(
       highest = score
     }
   }
-  if (level < 0) return pickForDeletes(state, oldestSnapshot)
+  if (level < 0) return pickForDeletes(state, oldestSnapshot, isIdle)
   const sources = level === 0 ? tablesOf(state.tables, 0) : [nextTable(state, level)]
   return jobOf(state.tables, sources, level, level + 1)
 }
 
-function pickForDeletes(state: LevelState, oldestSnapshot: number): CompactionJob | undefined {
+function pickForDeletes(
+  state: LevelState,
+  oldestSnapshot: number,
+  isIdle: boolean,
+): CompactionJob | undefined {
   for (const table of state.tables) {
     const { rows, deletes, greatestSequence } = table
     if (deletes * 2 < rows || (deletes < DELETES_MIN && !hidesMuch(state, table))) continue
@@ -79,7 +93,9 @@ function pickForDeletes(state: LevelState, oldestSnapshot: number): CompactionJo
     if (greatestSequence > oldestSnapshot) continue
     const job = jobForDeletes(state, table)
     const inputRows = job.inputs.reduce((sum, input) => sum + input.rows, 0)
-    if (job.isMove || inputRows <= deletes * ROWS_PER_DELETE_MAX) return job
+    const canWait = !isIdle && inputRows > LARGE_JOB_ROWS && mayHave(table, ROW_TYPE.extent)
+    const rowsMax = deletes * (canWait ? BUSY_ROWS_PER_DELETE_MAX : ROWS_PER_DELETE_MAX)
+    if (job.isMove || inputRows <= rowsMax) return job
   }
   return undefined
 }

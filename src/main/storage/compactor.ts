@@ -22,6 +22,8 @@ const OUTPUTS_PER_INPUT = 32
 const TABLE_IDS_MARGIN = 16
 /** While a job waits for the end of a snapshot, the compactor looks again after this time. */
 const SNAPSHOT_LOOK_MS = 1000
+/** A shard is idle if it writes fewer bytes of rows in this time. */
+const IDLE = { bytes: 64 * 1024, ms: 60_000 }
 /** A job's tables get room in the local cache for so many times its inputs, and a margin. */
 const CACHED_GROWTH = 1.25
 const CACHED_MARGIN_BYTES = 64 * 1024
@@ -37,11 +39,16 @@ export class Compactor {
   /** Its jobs take turns with those that are due, so that level 0 does not fill meanwhile. */
   #isFullsTurn = false
   #snapshotTimer: Timer | undefined
+  #idleTimer: Timer | undefined
+  /** The shard's written bytes when it was last found idle. */
+  #idleAtBytes: number
 
   constructor(context: StorageContext, shard: LocalShard, committer: ManifestCommitter) {
     this.#context = context
     this.#shard = shard
     this.#committer = committer
+    // A tenure begins idle, or short runs would never free their space.
+    this.#idleAtBytes = shard.commit.proposedBytes
     this.#loop = new Loop({
       work: () => this.#compact(),
       onFailure: (err, failures) => {
@@ -96,6 +103,7 @@ export class Compactor {
   /** @param reason for callers of compact() that still wait */
   async close(reason: Error): Promise<void> {
     await this.#loop.close(reason)
+    clock.clear(this.#idleTimer)
     clock.clear(this.#snapshotTimer)
   }
 
@@ -106,6 +114,7 @@ export class Compactor {
     const full = this.#isFullsTurn || !isDue ? this.#full : undefined
     if (full === undefined && !isDue) {
       this.#waitForSnapshots()
+      this.#waitForIdleness()
       return false
     }
     if (full !== undefined && this.#pick(full) === undefined) {
@@ -132,13 +141,31 @@ export class Compactor {
     const { manifest } = this.#shard
     if (manifest === null) return undefined
     if (full !== undefined) return full.pick(manifest)
-    return pickCompaction(manifest, this.#shard.snapshots.sequences().at(0))
+    return pickCompaction(manifest, this.#shard.snapshots.sequences().at(0), this.#isIdle)
+  }
+
+  get #isIdle(): boolean {
+    return this.#shard.commit.proposedBytes - this.#idleAtBytes < IDLE.bytes
+  }
+
+  /** Watches the rate of writes while an idle shard would have a job. */
+  #waitForIdleness(): void {
+    const { manifest, commit } = this.#shard
+    if (manifest === null || this.#idleTimer !== undefined) return
+    if (pickCompaction(manifest, undefined, true) === undefined) return
+    const before = commit.proposedBytes
+    const look = (): void => {
+      this.#idleTimer = undefined
+      if (commit.proposedBytes - before < IDLE.bytes) this.#idleAtBytes = commit.proposedBytes
+      this.wake()
+    }
+    this.#idleTimer = clock.setTimeout(look, IDLE.ms).unref()
   }
 
   /** Looks again later if there would be a job without snapshots. */
   #waitForSnapshots(): void {
     const { manifest } = this.#shard
-    if (manifest === null || pickCompaction(manifest) === undefined) return
+    if (manifest === null || pickCompaction(manifest, undefined, this.#isIdle) === undefined) return
     this.#snapshotTimer = clock.setTimeout(() => this.wake(), SNAPSHOT_LOOK_MS).unref()
   }
 

@@ -1,5 +1,6 @@
 /**
  * Goal: a compaction that has waited for its slot takes the tables that were flushed meanwhile.
+ * One that a busy shard puts off runs when the shard is idle.
  * Method: a compactor over a manifest that the test changes, while the test holds the only slot.
  */
 import assert from 'node:assert/strict'
@@ -8,6 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Slots } from '../../../src/main/base/slots.ts'
 import type { CompactionJob } from '../../../src/main/storage/compaction-picker.ts'
 import { Compactor } from '../../../src/main/storage/compactor.ts'
+import { clock } from '../../../src/shared/clock.ts'
 
 /** A manifest with so many overlapping tables in level 0. */
 function manifestOf(count: number): object {
@@ -17,10 +19,11 @@ function manifestOf(count: number): object {
   return { tables, compactionCursors: [] }
 }
 
-test('a job is picked again when it gets its slot', async () => {
+function setUp(manifest: object) {
   const shard = {
     number: 0,
-    manifest: manifestOf(4),
+    manifest,
+    commit: { proposedBytes: 0 },
     snapshots: { sequences: () => [] },
     expectAlive: () => {},
   }
@@ -38,7 +41,11 @@ test('a job is picked again when it gets its slot', async () => {
     announce: () => {},
   }
   const parts = [context, shard, committer] as unknown as ConstructorParameters<typeof Compactor>
+  return { shard, jobs, compactions, parts }
+}
 
+test('a job is picked again when it gets its slot', async () => {
+  const { shard, jobs, compactions, parts } = setUp(manifestOf(4))
   const compactor = await compactions.run(async () => {
     const waiting = new Compactor(...parts)
     await nextTurn()
@@ -47,4 +54,31 @@ test('a job is picked again when it gets its slot', async () => {
   })
   await compactor.close(new Error('the test ends'))
   assert.deepEqual(jobs, [{ tables: 5, isPaced: true }])
+})
+
+test('a costly job for deletes runs when a tenure begins, or writes have nearly stopped', async t => {
+  const timers: (() => void)[] = []
+  t.mock.method(clock, 'setTimeout', (fire: () => void) => ({ unref: () => timers.push(fire) }))
+  const range = { smallestKey: Uint8Array.of(1), greatestKey: Uint8Array.of(9), sizeBytes: 100 }
+  const tables = [
+    { ...range, id: 2, level: 1, rows: 5000, deletes: 5000 },
+    { ...range, id: 1, level: 2, rows: 300_000, deletes: 0 },
+  ]
+  const manifest = { tables, compactionCursors: [] }
+  const { shard, jobs, parts } = setUp(manifest)
+  const compactor = new Compactor(...parts)
+  await compactor.catchUp()
+  assert.equal(jobs.length, 1)
+  shard.manifest = manifest
+  shard.commit.proposedBytes += 1e6
+  for (const bytes of [1e6, 1e6, 1000]) {
+    compactor.wake()
+    await nextTurn()
+    assert.deepEqual([jobs.length, timers.length], [1, 1])
+    shard.commit.proposedBytes += bytes
+    timers.pop()?.()
+  }
+  await nextTurn()
+  assert.deepEqual([jobs.length, timers.length], [2, 0])
+  await compactor.close(new Error('the test ends'))
 })

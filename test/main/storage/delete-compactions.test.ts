@@ -74,6 +74,15 @@ test('few deletes, or a small share of the table or of the job, are left alone',
   assert.equal(pickCompaction(stateOf(table(0, 1000, 1000), table(1, 100_000, 0))), undefined)
 })
 
+test('in a busy shard, a large job with extents waits until a quarter of it is deletes', () => {
+  const over = (deletes: number, from = 1): LevelState =>
+    stateOf(table(1, deletes, deletes, from), table(2, 300_000, 0))
+  assert.equal(pickCompaction(over(99_999)), undefined)
+  assert.ok(pickCompaction(over(100_000)))
+  assert.ok(pickCompaction(over(5000), undefined, true), 'an idle shard')
+  assert.ok(pickCompaction(over(5000, 2)), 'a table without extents')
+})
+
 test('few deletes are compacted if they hide many bytes, and much of the tables below', () => {
   const large = (level: number, rows: number, rowBytes: number): TableDescription => ({
     ...table(level, rows, 0),
