@@ -15,7 +15,7 @@ import { checkAddObjects } from '../../../src/main/api/add-objects-request.ts'
 import { Router } from '../../../src/main/api/router.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { rowVisits } from '../../../src/shared/memtable/row-visits.ts'
-import { attempt, objectOf } from '../../../src/shared/reads/read.ts'
+import { attempt, findPartition, objectOf } from '../../../src/shared/reads/read.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
 import {
   STEP_ROWS_MAX,
@@ -198,5 +198,46 @@ test('a shared write is bounded, and so is the step of each call', () => {
   for (const keys of batches) {
     assert.ok(keys.length <= SHARED_ROWS_MAX + 2 * STEP_ROWS_MAX, `${keys.length} rows`)
     assert.equal(keys.filter(key => key.startsWith('04')).length, STEP_ROWS_MAX)
+  }
+})
+
+test("a topic's removal updates an object about once for many logs, in bounded steps", () => {
+  const logs = new Logs()
+  const all = Array.from({ length: 70 }, (_, i) => i)
+  // The logs grow at four rates. One of them is empty.
+  const ids = Array.from({ length: 300 }, (_, n) =>
+    logs.append(all.filter(one => n % [1, 2, 3, 300][one % 4] === 0)),
+  )
+  logs.alone(cut(3, 2))
+  const topic = cut(0, 0).tp.subarray(0, UUID_BYTES)
+  const countOf = (keys: string[], type: string) => keys.filter(key => key.startsWith(type)).length
+  let objectRows = 0
+  for (let isDone = false; !isDone; ) {
+    isDone = logs.write(WRITE_KIND.removeTopics, out => out.raw(topic)).u8() === 1
+    const keys = keysOf(logs.batches[logs.batches.length - 1])
+    assert.ok(keys.length <= 2 * STEP_ROWS_MAX)
+    objectRows += countOf(keys, '04')
+    const view = logs.shard.view()
+    const rows = all.flatMap(one => findPartition(view, cut(one, 0).tp) ?? [])
+    for (const row of rows) assert.equal(row.nextOffset - row.startOffset, 2 * row.extentCount)
+    assert.equal(
+      ids.reduce((sum, id) => sum + objectOf(view, id).liveExtents, 0),
+      rows.reduce((sum, row) => sum + row.extentCount, 0),
+    )
+  }
+  assert.equal(logs.rows().length, ids.length)
+  assert.ok(objectRows < 3 * ids.length, `${objectRows} rows`)
+})
+
+test("a step of a topic's removal is no larger where logs share no objects", () => {
+  for (const count of [1, 3, 50]) {
+    const logs = new Logs()
+    for (let n = 0; n < 2200; n++) logs.append([n % count])
+    const topic = cut(0, 0).tp.subarray(0, UUID_BYTES)
+    logs.batches.length = 0
+    while (logs.write(WRITE_KIND.removeTopics, out => out.raw(topic)).u8() === 0);
+    assert.equal(logs.batches.length, 3)
+    for (const batch of logs.batches) assert.ok(keysOf(batch).length <= 2 * STEP_ROWS_MAX + 2)
+    assert.equal(logs.rows().length, 2200)
   }
 })
