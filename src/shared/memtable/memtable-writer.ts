@@ -1,17 +1,22 @@
 /** Inserts rows into a memtable, in the memory order that memtable.ts describes. */
 import { copyBytes } from '../../codec/bytes.ts'
-import { directoryPrefixBytes, ROW_TYPE } from '../../codec/keys.ts'
+import { directoryPrefixBytes, EXTENT_KEY_BYTES, isExtentKey, ROW_TYPE } from '../../codec/keys.ts'
 import type { RowBatchReader } from '../../codec/row-batch.ts'
 import type { Arena } from './arena.ts'
 import type { BlockSummaries } from './block-summaries.ts'
 import type { KeyTable } from './key-table.ts'
 import { DIRECTORY, LANES_ROWS_MIN, LIST, LIST_WORDS, WORD, wordsFor } from './memtable-layout.ts'
-import { nodeWords, type RowNodes, SearchKey } from './row-nodes.ts'
+import { NUMBER_DELETE_WORDS, nodeWords, numberKey, type RowNodes, SearchKey } from './row-nodes.ts'
 import { RowSource } from './row-source.ts'
 import { GROWTH_WORDS_MAX, type SkipList } from './skip-list.ts'
 
 /** Every snapshot sees all prefixes, so searches of the directory ignore their sequence. */
 const PREFIX_SEQUENCE = 1
+/** The words that hasRoomFor() promises to the delete of an extent. */
+const PROMISED_WORDS = wordsFor(1, EXTENT_KEY_BYTES)
+
+/** Scratch: the base offsets of a run of deletes. */
+const run = new Float64Array(256)
 
 /** The parts and searches of a Memtable that its writer uses. */
 interface WrittenMemtable {
@@ -75,9 +80,9 @@ export class MemtableWriter {
     this.#key.set(keyBytes, keyStart + prefixLength, keyLength - prefixLength)
     const list = this.#findOrAddList(this.#prefix.set(keyBytes, keyStart, prefixLength))
     const valueAt = this.#source.show(valueBytes).start + valueStart
-    const isInserted = this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength)
+    const node = this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength)
     this.#table.flush()
-    return isInserted
+    return node !== 0
   }
 
   /**
@@ -95,8 +100,11 @@ export class MemtableWriter {
         const prefixLength = directoryPrefixBytes(batch.bytes, keyStart, keyLength)
         const list = this.#findOrAddList(this.#prefix.setFrom(view, keyAt, prefixLength))
         this.#key.setFrom(view, keyAt + prefixLength, keyLength - prefixLength)
-        if (!this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength))
-          return false
+        const node = this.#insertRow(list, keyLength, sequence, isDelete, valueAt, valueLength)
+        if (node === 0) return false
+        if (isDelete && isExtentKey(batch.bytes[keyStart], keyLength)) {
+          if (!this.#insertRun(list, node, batch.readDeleteRun(view, start, run))) return false
+        }
       }
       return true
     } finally {
@@ -105,9 +113,70 @@ export class MemtableWriter {
   }
 
   /**
+   * Inserts the deletes of `run`, which follow the delete `first`. Most belong right behind the one
+   * before, and need no search. The memtable gets the same bytes as from single rows.
+   * @returns false when the arena is full
+   */
+  #insertRun(list: number, first: number, length: number): boolean {
+    const nodes = this.#nodes
+    const words = this.#arena.atomics
+    const sequence = nodes.sequenceOf(first)
+    const rowsBefore = words[list + LIST.rows]
+    let last = first
+    for (let at = 0; at < length && last !== 0; at = words[list + LIST.rows] - rowsBefore) {
+      this.#key.setNumber(run[at])
+      last =
+        this.#linkBehind(list, last, at, length) ||
+        this.#insertRow(list, EXTENT_KEY_BYTES, sequence, true, 0, 0)
+    }
+    return last !== 0
+  }
+
+  /**
+   * Links the first deletes of `run[from, to)`, if they belong right behind the key of `previous`.
+   * #key is the first. Deletes raise no summary.
+   * @returns the last new node; 0 if the first delete needs #insertRow()
+   */
+  #linkBehind(list: number, previous: number, from: number, to: number): number {
+    const arena = this.#arena
+    const nodes = this.#nodes
+    const key = this.#key
+    const lanes = list + LIST.lanes
+    const hasRoom = arena.spareWords >= GROWTH_WORDS_MAX + run.length * NUMBER_DELETE_WORDS
+    if (!hasRoom || this.#lacksKeys || this.#lanes.top(lanes) === 0) return 0
+    const before = nodes.oldestVersion(previous)
+    const next = nodes.next(before)
+    if (next !== 0 && nodes.keyLength(next) !== key.length) return 0
+    const nextKey = next === 0 ? Infinity : numberKey(arena.atomics, next)
+    if (nextKey === run[from]) {
+      const version = nodes.create(key, nodes.sequenceOf(previous), true, 0)
+      nodes.link(version, before, true)
+      this.#countDeletes(list, 1)
+      return version
+    }
+    let end = from
+    while (end < to && run[end] < nextKey) end++
+    const length = end === from ? 0 : this.#lanes.beginRun(lanes, key, end - from, next === 0)
+    if (length === 0) return 0
+    const first = nodes.linkRun(run, from, from + length, previous, before)
+    const last = first + (length - 1) * NUMBER_DELETE_WORDS
+    if (next === 0) this.#words[list + LIST.last] = last
+    this.#lanes.addRun(lanes, first, length)
+    this.#countDeletes(list, length)
+    return last
+  }
+
+  #countDeletes(list: number, count: number): void {
+    this.#arena.promisedWords = Math.max(0, this.#arena.promisedWords - count * PROMISED_WORDS)
+    this.#words[list + LIST.rows] += count
+    this.#words[WORD.rows] += count
+  }
+
+  /**
    * Inserts the row that has #key, and its value in #source.
    * @param list 0 if the arena had no room for it
    * @param keyLength with the list's prefix
+   * @returns its node; 0 when the arena is full
    */
   #insertRow(
     list: number,
@@ -116,17 +185,17 @@ export class MemtableWriter {
     isDelete: boolean,
     valueAt: number,
     valueLength: number,
-  ): boolean {
+  ): number {
     const arena = this.#arena
     const key = this.#key
     const node = list === 0 ? 0 : this.#nodes.create(key, sequence, isDelete, valueLength)
-    if (node === 0) return false
+    if (node === 0) return 0
     const valueStart = (node + nodeWords(key.length, 0)) * 4
     copyBytes(this.#source.view, valueAt, arena.data, valueStart, valueLength)
     arena.promisedWords = Math.max(0, arena.promisedWords - wordsFor(1, keyLength + valueLength))
     this.#link(list, node, key)
     this.#words[WORD.rows]++
-    return true
+    return node
   }
 
   /** Puts a node into its list's chain, lanes and hash table. */

@@ -197,6 +197,34 @@ export class SkipList {
     this.#enter(lanes, key, node, height === 0 ? 0 : Math.min(height, this.#heightMax(lanes)), ROOM)
   }
 
+  /**
+   * Prepares addRun() for new numbers from `key` on, between which the list has no key. The run
+   * ends where its block is full or the coin promotes a key, so the lanes are those of single keys.
+   * @param isAtEnd the keys come after all others
+   * @returns how many of them addRun() must get, perhaps 0
+   */
+  beginRun(lanes: number, key: SearchKey, wanted: number, isAtEnd: boolean): number {
+    this.before(lanes, key)
+    const block = this.#path[0]
+    const fitting = Math.min(wanted, this.#blocks.room(block) - this.#blocks.count(block))
+    if (isAtEnd) return fitting
+    for (let length = 0; length < fitting; length++) {
+      const coin = this.#coin
+      if (this.#toss() === 0) continue
+      // add() repeats this toss.
+      this.#coin = coin
+      return length
+    }
+    return fitting
+  }
+
+  /** Adds the nodes of RowNodes.linkRun(). */
+  addRun(lanes: number, firstNode: number, length: number): void {
+    this.#blocks.insertRun(this.#path[0], this.#places[0], firstNode, length)
+    this.#places[0] += length - 1
+    this.#finger = lanes
+  }
+
   /** A list gets one more lane only when its top lane is long enough to be worth skipping. */
   #heightMax(lanes: number): number {
     const lane = this.#blocks.lane(this.top(lanes))

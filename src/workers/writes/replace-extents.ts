@@ -146,7 +146,7 @@ function replaceInPartition(
     extentCount--
     changes.removeExtent(extent)
     // A new extent with the same base offset has overwritten the row.
-    if (!newBases.has(extent.baseOffset)) context.rows.delete(keys.extent(tp, extent.baseOffset))
+    if (!newBases.has(extent.baseOffset)) context.rows.deleteExtent(tp, extent.baseOffset)
   }
   sideBySide(intervalsOf(extents), interval => {
     // The log no longer has the offsets of an interval below its start.

@@ -19,6 +19,20 @@ export const BULK_ROW_MUTANTS: readonly Mutant[] = [
     test: [BATCHES, 'partitions whose prefixes have the same hash'],
   },
   {
+    rule: 'the words of a run of deletes come before its link',
+    file: 'src/shared/memtable/row-nodes.ts',
+    find: 'this.#publish(first, before)',
+    replacement: 'words[before] = first',
+    test: ['test/shared/memtable/weak-order.test.ts', 'a run of deletes among'],
+  },
+  {
+    rule: 'a run of deletes ends with its partition',
+    file: 'src/codec/row-batch.ts',
+    find: 'view.getInt32(row + at) !== view.getInt32(previous + at)',
+    replacement: 'false',
+    test: [BATCHES, 'runs of deletes leave the same bytes'],
+  },
+  {
     rule: "a node's words come before the plain store of its entry in a lane",
     file: 'src/shared/memtable/row-nodes.ts',
     find: '    Atomics.load(atomics, before)\n',

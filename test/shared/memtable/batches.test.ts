@@ -80,6 +80,42 @@ test("a broker's batches leave the same bytes as their single rows", () => {
   )
 })
 
+/** Runs before, among, over and behind earlier rows, in two logs. Some descend or have puts. */
+function runsOfDeletes(random: Random): Version[][] {
+  let end = 0
+  return Array.from({ length: 40 }, (_, write) => {
+    const stride = [1, 1, 2, 7, -1][random.below(5)]
+    const first = 2 ** 32 - 500 + (random.below(3) === 0 ? end : random.below(end + 1))
+    const length = 1 + random.below(2 ** random.below(10))
+    end += length
+    const [putEvery, otherFrom] = [[1, 20, 999][random.below(3)], random.below(4 * length)]
+    return Array.from({ length }, (_, i) => {
+      const row = put(keys.extent(tpOf(Number(i >= otherFrom)), first + i * stride), write + 1)
+      return (i + write) % putEvery === 0 ? row : { ...row, value: NOTHING, isDelete: true }
+    })
+  })
+}
+
+test('runs of deletes leave the same bytes as single rows, also where the arena fills', () => {
+  for (let seed = 1; seed <= 60; seed++) {
+    const writes = runsOfDeletes(new Random(seed))
+    const bytes = seed % 3 === 0 ? 65_536 : 524_288
+    const [single, batched] = [create(bytes), create(bytes)]
+    const fits = writes.flat().every(version => insert(single, version))
+    assert.equal(batched.writer.insertBatch(batchOf(writes, 1), 0), fits)
+    assert.equal(Buffer.compare(batched.arena.bytes, single.arena.bytes), 0, `seed ${seed}`)
+  }
+})
+
+test('a run of deletes takes few atomic stores', t => {
+  const rows = Array.from({ length: 1020 }, (_, i) => put(keys.extent(tpOf(0), i), 1))
+  const memtable = withLists(rows.splice(1000))
+  const deletes = rows.map(row => ({ ...row, isDelete: true }))
+  const { mock } = t.mock.method(Atomics, 'store')
+  assert.ok(memtable.writer.insertBatch(batchOf([deletes], 2), 1))
+  assert.ok(mock.callCount() < 400, `${mock.callCount()}`)
+})
+
 // A batch lets hash tables grow later, so the addresses of these rows may differ.
 test('a batch of any rows leaves the same versions as its single rows', () => {
   fc.assert(
