@@ -6,6 +6,7 @@ import type { Arena } from './arena.ts'
 import type { BlockSummaries } from './block-summaries.ts'
 import type { KeyTable } from './key-table.ts'
 import { DIRECTORY, LANES_ROWS_MIN, LIST, LIST_WORDS, WORD, wordsFor } from './memtable-layout.ts'
+import { currentExtent } from './replacements.ts'
 import { NUMBER_DELETE_WORDS, nodeWords, numberKey, type RowNodes, SearchKey } from './row-nodes.ts'
 import { RowSource } from './row-source.ts'
 import { GROWTH_WORDS_MAX, type SkipList } from './skip-list.ts'
@@ -27,6 +28,7 @@ interface WrittenMemtable {
   listOf(prefixNode: number): number
   prefixNode(list: number): number
   firstNode(list: number): number
+  seek(list: number, key: SearchKey, sequence: number): number
   seekBefore(list: number, key: SearchKey): number
 }
 
@@ -150,6 +152,7 @@ export class MemtableWriter {
     const nextKey = next === 0 ? Infinity : numberKey(arena.atomics, next)
     if (nextKey === run[from]) {
       const version = nodes.create(key, nodes.sequenceOf(previous), true, 0)
+      nodes.setReplacement(version, nodes.replacementOf(previous))
       nodes.link(version, before, true)
       this.#countDeletes(list, 1)
       return version
@@ -193,9 +196,16 @@ export class MemtableWriter {
     const valueStart = (node + nodeWords(key.length, 0)) * 4
     copyBytes(this.#source.view, valueAt, arena.data, valueStart, valueLength)
     arena.promisedWords = Math.max(0, arena.promisedWords - wordsFor(1, keyLength + valueLength))
+    if (isDelete && this.#hasExtents(list)) this.#noteReplacement(list, node, sequence)
     this.#link(list, node, key)
     this.#words[WORD.rows]++
     return node
+  }
+
+  /** @param node the delete of #key, before its link */
+  #noteReplacement(list: number, node: number, sequence: number): void {
+    const put = currentExtent(this.#memtable, list, this.#memtable.seekBefore(list, this.#key))
+    if (put !== 0 && this.#nodes.sequenceOf(put) === sequence) this.#nodes.setReplacement(node, put)
   }
 
   /** Puts a node into its list's chain, lanes and hash table. */

@@ -14,6 +14,7 @@
  *    removed and its id is used again, the new log's last extent follows the deletes of the old
  *    one, and a table may still have a removed extent that reaches past the new log's end.
  *  - A key with several versions, or a row above the sequence, is UNCLEAR.
+ *  - A memtable first tries the extent that has replaced its last row (memtable/replacements.ts).
  */
 
 /** The lookup goes on to the next source. */

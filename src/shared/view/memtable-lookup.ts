@@ -22,6 +22,7 @@ import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { touchEntry } from '../memtable/list-map.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { MemtableCursor } from '../memtable/memtable-cursor.ts'
+import { currentExtent } from '../memtable/replacements.ts'
 import {
   isNewestPut,
   numberKey,
@@ -63,9 +64,10 @@ export function extentInMemtables(
     let node = entry > 0 ? hints.nodeFrom(words, entry, offset) : -entry | 0
     touched[0] = touchNode(words, node)
     if (!holds(words, data, hints, node, offset, sequence)) {
-      node = lastRow(memtable, hints, node, offset)
+      const last = lastRow(memtable, hints, node, offset)
+      node = currentExtent(memtable, hints.list, last)
       if (!holds(words, data, hints, node, offset, sequence)) {
-        deletedAt = Math.max(deletedAt, hiddenBy(memtable, node, sequence))
+        deletedAt = Math.max(deletedAt, hiddenBy(memtable, last, sequence))
         continue
       }
     }
@@ -216,9 +218,10 @@ function endSearches(batch: LookupBatch, age: number, count: number): void {
     const offset = offsets[row]
     let node = nears[at]
     if (!holds(words, data, hints, node, offset, sequence)) {
-      node = lastRow(memtable, hints, node, offset)
+      const last = lastRow(memtable, hints, node, offset)
+      node = currentExtent(memtable, hints.list, last)
       if (!holds(words, data, hints, node, offset, sequence)) {
-        const hidden = hiddenBy(memtable, node, sequence)
+        const hidden = hiddenBy(memtable, last, sequence)
         batch.passRow(row, hidden)
         if (hidden !== ALL_HIDDEN) open[batch.openCount++] = row
         continue

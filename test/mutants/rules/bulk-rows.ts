@@ -26,6 +26,13 @@ export const BULK_ROW_MUTANTS: readonly Mutant[] = [
     test: ['test/shared/memtable/weak-order.test.ts', 'a run of deletes among'],
   },
   {
+    rule: "a delete's replacement answers only if the snapshot has it",
+    file: 'src/shared/view/memtable-lookup.ts',
+    find: 'isNewestPut(words, node, sequence)',
+    replacement: 'isNewestPut(words, node, Infinity)',
+    test: ['test/shared/view/memtable-lookup.test.ts', 'merged extents are found without a scan'],
+  },
+  {
     rule: 'a run of deletes ends with its partition',
     file: 'src/codec/row-batch.ts',
     find: 'view.getInt32(row + at) !== view.getInt32(previous + at)',

@@ -146,7 +146,8 @@ export class WeakMemory {
     const place = seen >= ordered ? seen : ordered + this.#choose(history.length - ordered)
     this.#seen.set(at, place)
     const { value, orderedUpTo } = history[place]
-    const target = this.#objectAt(value)
+    // A delete has its flag in the same word as the address of its replacement.
+    const target = this.#objectAt(value & 0x7fffffff)
     if (target >= 0) {
       this.#known.set(target, Math.max(this.#known.get(target) ?? 0, known, orderedUpTo))
     }

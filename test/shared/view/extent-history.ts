@@ -125,7 +125,7 @@ export class ExtentHistory {
           ]
     log.splice(at, 0, ...parts)
     const gone = old.filter(({ base }) => !parts.some(part => part.base === base))
-    return [...gone.map(deleteOf), ...parts]
+    return [...parts, ...gone.map(deleteOf)]
   }
 
   holderOf(partition: number, offset: number): Extent | undefined {

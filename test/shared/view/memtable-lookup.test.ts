@@ -172,6 +172,38 @@ for (const [name, log, linesMax] of [
   })
 }
 
+test('merged extents are found without a scan, but not before their write or after their end', () => {
+  for (const isSameMemtable of [true, false]) {
+    const memtables = [new Memtable(newMemory()), new Memtable(newMemory())]
+    write(
+      memtables[isSameMemtable ? 0 : 1],
+      logOf(60, () => 10),
+      1,
+    )
+    const answersAt = (offset: number, sequence: number) =>
+      [
+        extentInMemtables(memtables, placeOf(0), offset, sequence),
+        ...lookUpBatch(memtables, sequence, [{ place: placeOf(0), offset }]),
+      ].map(answer => (typeof answer === 'number' ? 'none' : answer.baseOffset))
+    const deletesOf = (length: number) =>
+      logOf(600 / length, () => length).map(({ partition, base }) => ({ partition, base }))
+    for (const [sequence, from, to] of [
+      [2, 10, 100],
+      [3, 100, 300],
+    ]) {
+      const deletes = deletesOf(from).filter(({ base }) => base % to !== 0)
+      write(memtables[0], [...logOf(600 / to, () => to), ...deletes], sequence)
+      for (let offset = 0; offset < 600; offset += 7) {
+        const base = offset - (offset % to)
+        assert.deepEqual(answersAt(offset, sequence), [base, base])
+        assert.deepEqual(answersAt(offset, sequence - 1), ['none', 'none'])
+      }
+    }
+    write(memtables[0], deletesOf(300), 4)
+    assert.deepEqual(answersAt(455, 4), ['none', 'none'])
+  }
+})
+
 test('memtables with only later extents, or none of the partition, cost no load', () => {
   const lines = new Set<number>()
   const log = logOf(60, () => 10)

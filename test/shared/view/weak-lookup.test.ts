@@ -38,6 +38,7 @@ const SCENES: Record<string, [visible: Row[], written: Row[]]> = {
   'a row that begins a block and a lane': [log(333), [extent(333)]],
   'a replacement that moves entries': [log(12), [extent(9, 0, 4), extent(9, 5)]],
   'a replacement that splits a full block': [log(64), [extent(60, 0, 4), extent(60, 5)]],
+  'a merge': [log(12), [extent(8, 0, 29), deleteOf(extent(9)), deleteOf(extent(10))]],
 }
 
 for (const [scene, [visible, written]] of Object.entries(SCENES)) {
@@ -56,11 +57,15 @@ for (const [scene, [visible, written]] of Object.entries(SCENES)) {
     ] as const
 
     const check = (answer: Answer, offset: number, snapshot: number) => {
+      // A merged extent holds the offsets of the deletes behind it.
+      const isMerged = (row: Row) =>
+        snapshot > SNAPSHOT &&
+        written.some(({ base, last = -1 }) => base < row.base && row.base <= last)
       const rows = writes
         .filter(([sequence]) => sequence <= snapshot)
         .flatMap(([sequence, rows]) =>
           rows
-            .filter(row => row.partition === 0 && row.base <= offset)
+            .filter(row => row.partition === 0 && row.base <= offset && !isMerged(row))
             .slice(-1)
             .map(row => ({ ...row, sequence })),
         )
