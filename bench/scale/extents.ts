@@ -4,6 +4,7 @@
  * extents a second. Sizes and times vary, because regular rows would compress far too well.
  */
 import type { Metastore, TopicPartition } from '../../src/index.ts'
+import { callInFlight } from '../harness/in-flight.ts'
 
 export const TOPIC_ID = '3c9e51a7-64d2-4b08-a5f3-7e10d8b2c946'
 /** The average number of offsets in an extent. */
@@ -14,6 +15,7 @@ const FIRST_TIMESTAMP = 1.75e12
 const INTERVAL_MS = 250
 const FOOTER_BYTES_AN_EXTENT = 48
 const PREREGISTER_MAX = 64
+const LAYOUTS = 61
 
 /** The size of a store, in which all partitions have the same length. */
 export interface Shape {
@@ -97,6 +99,34 @@ export async function append(
     }
   }
   await Promise.all(groups.map(appendTo))
+}
+
+/** Ways to split the partitions of one shard into random groups, as a broker's objects have. */
+export function layoutsOf(partitions: number, width: number): TopicPartition[][][] {
+  const all = partitionsOf(partitions)
+  return Array.from({ length: LAYOUTS }, (_, n) => {
+    const mixed = all.toSorted((a, b) => noiseOf(a.partition, n) - noiseOf(b.partition, n))
+    return Array.from({ length: Math.ceil(partitions / width) }, (_, i) =>
+      mixed.slice(i * width, (i + 1) * width).sort((a, b) => a.partition - b.partition),
+    )
+  })
+}
+
+/** As append() in one shard, but each index has the groups of the next layout. */
+export async function appendMixed(
+  store: Metastore,
+  layouts: readonly TopicPartition[][][],
+  [from, end]: readonly [number, number],
+  inFlight = 4,
+): Promise<void> {
+  const [groups] = layouts
+  const idsOf = ([first]: TopicPartition[]): Promise<string[]> =>
+    store.preregisterObjects(first, end - from, { overload: 'wait' })
+  const ids = (await Promise.all(groups.map(idsOf))).flat()
+  await callInFlight(ids.length, inFlight * groups.length, i => {
+    const index = from + Math.floor(i / groups.length)
+    return commit(store, layouts[index % layouts.length][i % groups.length], ids[i], index)
+  })
 }
 
 function requestOf(

@@ -17,7 +17,15 @@ import { loadPeer, ROCKSDB } from '../store/peers/peers.ts'
 import { settle, untilIdle } from './background.ts'
 import type { ScaleContext } from './context.ts'
 import { cpuRound } from './cpu-round.ts'
-import { append, baseOffsetOf, groupsOf, OBJECT_PARTITIONS, partitionsOf } from './extents.ts'
+import {
+  append,
+  appendMixed,
+  baseOffsetOf,
+  groupsOf,
+  layoutsOf,
+  OBJECT_PARTITIONS,
+  partitionsOf,
+} from './extents.ts'
 import { openMetastore } from './filled-stores.ts'
 import { newKey, newRows, writeKey, writeRow } from './peer-rows.ts'
 import { checkOffsets, inFolder } from './write-workloads.ts'
@@ -133,8 +141,10 @@ async function writeWaymark(folder: string, load: Load, answers: Answers): Promi
   await using store = await openMetastore(folder, { shards: 1 })
   const partitions = partitionsOf(load.partitions)
   const groups = groupsOf(store, load.partitions, load.width)
+  // With fixed groups, neighbouring truncations would share nearly all their rows of objects.
+  const layouts = load.kept > 0 ? layoutsOf(load.partitions, load.width) : undefined
   const writer: Writer = {
-    append: span => append(store, groups, span),
+    append: span => (layouts ? appendMixed(store, layouts, span) : append(store, groups, span)),
     truncate: ([, end]) =>
       callInFlight(partitions.length, TRUNCATIONS_IN_FLIGHT, i =>
         store.setStartOffset(partitions[i], baseOffsetOf(i, end), { overload: 'wait' }),
