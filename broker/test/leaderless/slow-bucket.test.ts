@@ -186,6 +186,18 @@ test("a signal ends a fetch and its queued GETs, but not another reader's", TIME
   assert.deepEqual([await staying, held.count], [['0:a'], PLACES + 1])
 })
 
+test('a signal ends searches by time, and their queued GETs', TIMEOUT, async t => {
+  await using log = kit.newLog()
+  const held = holdGets(t)
+  const leaving = new AbortController()
+  const searches = many.map(tp => log.listOffset(tp, 0, { signal: leaving.signal }))
+  await until(() => held.count === PLACES)
+  leaving.abort(new Error('gone'))
+  await Promise.all(searches.map(search => assert.rejects(search, /gone/)))
+  await held.end()
+  assert.equal(held.count, PLACES)
+})
+
 test('the queued GETs of a consumer that has left expire', TIMEOUT, async t => {
   await using log = kit.newLog()
   const held = holdGets(t)
