@@ -56,7 +56,8 @@ program
     'the source or copy of a restore, whose brokers have stopped permanently',
   )
   .option('--cancel', 'undo the retirement, within garbageDelayMs')
-  .action((clusterId: string, flags: { cancel?: true }) =>
+  .option('--force', 'give up what the source of a split has written since its dump')
+  .action((clusterId: string, flags: { cancel?: true; force?: true }) =>
     execute(options => retireCommand(options, clusterId, flags)),
   )
 // Only a result that cannot be written is a failure: print() sees to that.

@@ -298,7 +298,8 @@ test('0.9.0 deletes nothing that the split of its cluster needs', { skip }, asyn
     await using store = await old.Metastore.open(plain(site, name))
     await dropOrdinary(store)
     await assert.rejects(store.collectGarbage(), TOO_NEW)
-    await site.retire(store, 'split')
+    await store.close({ abrupt: true })
+    await Metastore.retire(plain(site, 'split'), store.clusterId, { force: name === 'source' })
   }
   await using store = await Metastore.open(plain(site, 'split'))
   await dropOrdinary(store)

@@ -85,9 +85,9 @@ class Scene {
     return decodeCluster(bytes as Uint8Array, 'cluster').shards[0]
   }
 
-  /** Fits the keys of a cluster, and the notes of retirements. */
+  /** Fits the keys of a cluster but its origin, which stays, and the notes of retirements. */
   async patternOf(store: Metastore): Promise<RegExp> {
-    return new RegExp(`${store.clusterId}|${await this.shardOf(store)}|retired`)
+    return new RegExp(`${store.clusterId}|${await this.shardOf(store)}(?!/origin)|retired`)
   }
 
   async lease(shard: string): Promise<string> {
@@ -190,7 +190,7 @@ test('a collection that breaks off at any delete is finished later, also past da
     using _ = scene.bucket.fail({ method: 'delete', key: /\/node\// })
     await assert.rejects(scene.retire(drill, source))
   }
-  const steps = ['^object', '/node/', `${shard}/manifest`, `${shard}/table`, 'origin', 'retired']
+  const steps = ['^object', '/node/', `${shard}/manifest`, `${shard}/table`, 'retired']
   // Collection goes on past a failed delete, so the later steps must fail too.
   const rules = steps.map(step => scene.bucket.fail({ method: 'delete', key: new RegExp(step) }))
   for (const [i, rule] of rules.entries()) {
@@ -304,10 +304,12 @@ test('the log counts what a retired cluster has lost, also if its last object st
   }
   const { source, drill } = await scene.drill({ logger: { ...SILENT, info } })
   const other = await scene.open({}, source)
-  const patterns = [await scene.shardOf(drill), await scene.shardOf(other)].map(one => RegExp(one))
+  const patterns = [await scene.shardOf(drill), await scene.shardOf(other)].map(one =>
+    RegExp(`${one}(?!/origin)`),
+  )
   await scene.retire(drill, source)
   await scene.retire(other, source)
-  scene.bucket.fail({ method: 'delete', key: /origin/, times: 1 })
+  scene.bucket.fail({ method: 'delete', key: /retired/, times: 1 })
   await assert.rejects(source.collectGarbage())
   assert.deepEqual(
     lines.map(({ objects }) => objects),

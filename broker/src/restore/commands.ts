@@ -43,14 +43,14 @@ function lossesOf(
 export async function retireCommand(
   options: BrokerOptions,
   clusterId: string,
-  flags: { cancel?: true },
+  flags: { cancel?: true; force?: true },
 ): Promise<string> {
   const metastore = options.metastore as MetastoreOptions
   if (flags.cancel) {
     await Metastore.cancelRetirement(metastore, clusterId)
     return `Cancelled the retirement of cluster ${clusterId}.`
   }
-  const left = await Metastore.retire(metastore, clusterId)
+  const left = await Metastore.retire(metastore, clusterId, { force: flags.force === true })
   return [`Retired cluster ${clusterId}.`, ...noteOf(adviceOn(left))].join('\n')
 }
 

@@ -4,15 +4,18 @@
  * Method: brokers in this process. cluster/split.test.ts runs the commands and real clients.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import kafkajs from 'kafkajs'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { dump, load } from '../../../test/main/cli/offline/dumping.ts'
+import { Shell } from '../../../test/main/cli/shell.ts'
+import { freePorts } from '../../../test/support/free-ports.ts'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Broker } from '../../src/index.ts'
-import { surveyObjects } from '../../src/metrics/scrape/surveys.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
+import { retireCommand } from '../../src/restore/commands.ts'
 import { shardsOf } from '../../src/topics/home.ts'
 import {
   ID_KEY,
@@ -20,6 +23,7 @@ import {
   shardOfTransaction,
   transactionRow,
 } from '../../src/transactions/rows.ts'
+import { surveyObjects } from '../../src/upkeep/object-survey.ts'
 import { Members } from '../cluster/members.ts'
 import { call, crash, until } from '../support/kit.ts'
 import { createTopic } from '../support/wire-client.ts'
@@ -111,6 +115,71 @@ test('an outdated dump leads to gaps', async t => {
   await old.close()
   await load(metastore, lines, undefined, 2)
   assert.deepEqual(await putAll(await scene.start({ metastore }), 'b'), [GAP])
+})
+
+for (const ending of ['stops', 'crashes'] as const) {
+  test(`a source that takes records after the load and ${ending} leads to gaps`, async t => {
+    const scene = await Scene.of(t)
+    const before = scene.metastore({ sharedObjects: true })
+    const old = await scene.start({ metastore: before })
+    await createTopic(old.address, 'topic', PARTITIONS.length, FOR_EVER)
+    await old.close()
+    const metastore = await split(scene, old)
+    const again = await scene.start({ metastore: before })
+    assert.deepEqual(await putAll(again, 'missing'), [0])
+    await (ending === 'stops' ? again.close() : crash(again))
+    assert.deepEqual(await putAll(await scene.start({ metastore }), 'b'), [GAP])
+    if (ending === 'crashes') return
+    const { clusterId } = old.store
+    await assert.rejects(retireCommand({ metastore }, clusterId, {}), /--force/)
+    assert.match(await retireCommand({ metastore }, clusterId, { force: true }), /^Retired/)
+  })
+}
+
+test('three brokers that only start and stop after the load cause no gap and no refusal', async t => {
+  const scene = await Scene.of(t)
+  await using members = await Members.open()
+  const startAll = (): Promise<Broker[]> =>
+    Promise.all(
+      [1, 2, 3].map(id =>
+        members.start(id, { metastore: { ...members.metastoreOf(id), sharedObjects: true } }),
+      ),
+    )
+  const brokers = await startAll()
+  const [first] = brokers
+  await until(() => brokers.every(({ store }) => store.sharesObjects))
+  await createTopic(first.address, 'topic', PARTITIONS.length, FOR_EVER)
+  await Promise.all(brokers.map(broker => broker.close()))
+  const metastore = await split(scene, first, { objectStore: members.bucket })
+  const again = await startAll()
+  await again[0].store.shipTail()
+  await Promise.all(again.map(broker => broker.close()))
+  assert.deepEqual((await scene.start({ metastore })).restored?.gaps, [])
+  await Metastore.retire(metastore, first.store.clusterId)
+})
+
+test('the first start reads no levelled object, and is healthy only at its end', async t => {
+  const scene = await Scene.of(t)
+  const old = await startOld(scene)
+  for (const value of 'abc') await putAll(old, value)
+  const small = await objectsOf(old)
+  await old.advanceTime(DAY_MS)
+  await old.close()
+  await using shell = await Shell.open()
+  const metastore = await split(scene, old)
+  const reads = { method: 'get', key: (key: string) => small.includes(key.slice(-36)) } as const
+  const before = scene.bucket.count(reads)
+  const admin = { port: (await freePorts(1))[0], token: 'the token of this test' }
+  const status = `WAYMARK_TOKEN='${admin.token}' WAYMARK_ADMIN=127.0.0.1:${admin.port} waymark status`
+  const flush = scene.bucket.hold({ method: 'put', key: /\.sst$/ })
+  const starting = scene.start({ metastore, admin })
+  await flush.reached()
+  const { out } = await shell.run(status)
+  flush.end()
+  await starting
+  assert.match(out, /is degraded.*Node 1 does not accept clients yet.*The data format is 5/s)
+  assert.equal(scene.bucket.count(reads), before)
+  await shell.out(`${status} --wait 1m`)
 })
 
 for (const ending of [

@@ -5,6 +5,7 @@
  *   cluster/{clusterId}/cluster.json
  *   cluster/{clusterId}/node/{nodeId}.json
  *   cluster/{clusterId}/checkpoint/{name}.json
+ *   cluster/loading-{clusterId}-{shard}.json
  *   cluster/probe-{owner}-{uuid}-{a|b}
  *   cluster/probe-deleting-{clusterId}-{checkpoint or nothing}~{uuid}
  *   cluster/probe-{uuid}-delete
@@ -69,6 +70,16 @@ export function retiredKey(shard: string): string {
 
 export function isRetiredKey(key: string): boolean {
   return isUuid(/^cluster\/retired-([^/]+)\.json$/.exec(key)?.[1])
+}
+
+/** The key of the mark of an unfinished load (main/bootstrap/load-marks.ts). */
+export function loadMarkKey(attempt: { clusterId: string; shards: readonly string[] }): string {
+  return `${loadMarkPrefix(attempt.clusterId)}-${attempt.shards[0]}.json`
+}
+
+/** The prefix of the marks of one cluster id, or of all. */
+export function loadMarkPrefix(clusterId = ''): string {
+  return `${CLUSTER_PREFIX}loading-${clusterId}`
 }
 
 /** The prefix of a retired cluster's copied files (main/bootstrap/retirement.ts), in shard 0. */

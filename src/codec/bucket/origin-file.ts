@@ -30,6 +30,10 @@ export interface OriginFile {
   ancestors: Ancestor[]
   /** Absent after a load without a split, and after a restore by an earlier release. */
   source?: ShardSource
+  /** Only after a split, from release 0.11.0 on: the parent's last write in the dump. */
+  dumpedSequence?: number
+  /** `ancestors` covers the relatives that a load can hide (main/bootstrap/hidden-relatives.ts). */
+  isCompared?: boolean
 }
 
 const isSource = objectOf<ShardSource>({
@@ -43,6 +47,8 @@ const FILE = jsonFile<OriginFile>('waymark-origin', {
   shard: isUuid,
   ancestors: listOf(objectOf<Ancestor>({ shard: isUuid, sequence: isCount })),
   source: (value): value is ShardSource | undefined => value === undefined || isSource(value),
+  dumpedSequence: value => value === undefined || isCount(value),
+  isCompared: value => value === undefined || typeof value === 'boolean',
 })
 export const encodeOrigin: JsonFile<OriginFile>['encode'] = FILE.encode
 export const decodeOrigin: JsonFile<OriginFile>['decode'] = FILE.decode
@@ -63,4 +69,16 @@ export function sharedHistory(a: OriginFile, b: OriginFile): number | undefined 
     if (other !== undefined) return Math.min(sequence, other)
   }
   return undefined
+}
+
+/**
+ * Whether a partition can be both in shard `a` of `countOfA` and in shard `b` of `countOfB`. That
+ * needs their numbers to be equal modulo every common divisor of the counts.
+ */
+export function mayOverlap(a: number, countOfA: number, b: number, countOfB: number): boolean {
+  return (a - b) % greatestDivisor(countOfA, countOfB) === 0
+}
+
+function greatestDivisor(a: number, b: number): number {
+  return b === 0 ? a : greatestDivisor(b, a % b)
 }

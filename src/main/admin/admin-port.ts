@@ -7,9 +7,11 @@
  *  - No request is read before the client has proved by TLS that it knows the token.
  *  - The token does not open the members' port, and Raft messages sent here reach no group.
  */
+
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { ADMIN_IDENTITY, decodeAdminCall } from '../../codec/net/admin-format.ts'
 import { engineOf, type Metastore } from '../api/metastore.ts'
+import { checkFunction } from '../base/checks.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import { show } from '../base/show.ts'
 import type { IncomingRequest } from '../net/context.ts'
@@ -44,10 +46,17 @@ export interface AdminPort {
 /**
  * Lets the command `waymark` administer the store and its cluster (docs/run/commands.md). The port
  * closes with the store, and keeps the process running until then.
+ * @param isStarting while it returns true, `waymark status` calls the cluster degraded
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
  */
-export async function serveAdmin(store: Metastore, options: AdminOptions): Promise<AdminPort> {
+export async function serveAdmin(
+  store: Metastore,
+  options: AdminOptions,
+  isStarting?: () => boolean,
+): Promise<AdminPort> {
+  if (isStarting !== undefined) checkFunction(isStarting, 'isStarting')
   const transport = await listenForAdmins(store, checkAdminOptions(options, 'options'))
+  if (isStarting !== undefined) engineOf(store).isHostStarting = isStarting
   return { port: transport.port, close: () => transport.close() }
 }
 

@@ -1,4 +1,5 @@
 /** The clusters of a bucket: which there are, where they come from, and which share objects. */
+
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ListedCluster } from '../../api.ts'
@@ -12,8 +13,10 @@ import { isFormat1Error } from '../../codec/files/format-1.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { checkUuid } from '../base/checks.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
+import { checkRetirement } from '../bootstrap/origin-checks.ts'
 import { clusterIdsIn, readCluster, readIdentity } from '../bootstrap/read-cluster.ts'
 import { cancelRetirement, type Obstacle, obstacleTo, retire } from '../bootstrap/retirement.ts'
+import { abandonLoads } from '../bootstrap/unfinished-creation.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner, withIoPool } from '../threads/io-pool.ts'
 
@@ -66,17 +69,21 @@ export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> 
 }
 
 /** See Metastore.retire(). */
-export async function retireRelative(options: CheckedOptions, id: string): Promise<string[]> {
-  const { dataDir } = options
+export async function retireRelative(
+  options: CheckedOptions,
+  id: string,
+  isForced: boolean,
+): Promise<string[]> {
+  const { dataDir, logger } = options
   checkUuid(id, 'clusterId')
   const own = await clusterIn(dataDir)
-  if (own === undefined) {
-    throw invalidRequest(`dataDir ${dataDir} has no cluster; use the config of a node that stays`)
-  }
-  if (id === own.clusterId) {
+  if (own === undefined && !(await DataDir.isBeingCreated(dataDir))) throw noCluster(dataDir)
+  if (id === own?.clusterId) {
     throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
   }
   return await withIoPool(options.objectStore, async io => {
+    if (await abandonLoads(io, id)) return own === undefined ? [] : await relativesIn(io, own)
+    if (own === undefined) throw noCluster(dataDir)
     await readCluster(io, own.clusterId, "the dataDir's cluster")
     const relatives = await relativesIn(io, own)
     if (!relatives.includes(id)) {
@@ -90,9 +97,14 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
     })
     // This throws for a cluster that only counts as a relative because its origin is unreadable.
     if (cluster) await readOrigin(bucketOf(io), cluster.shards[0])
+    if (cluster) await checkRetirement(io, own, cluster, { isForced, logger })
     await retire(io, id, cluster?.shards, lineageOf(await readOrigin(bucketOf(io), own.shards[0])))
     return relatives.filter(other => other !== id)
   })
+}
+
+function noCluster(dataDir: string): Error {
+  return invalidRequest(`dataDir ${dataDir} has no cluster; use the config of a node that stays`)
 }
 
 /** See Metastore.cancelRetirement(). */

@@ -1,4 +1,5 @@
 /** Finds the cluster that a dataDir belongs to; an empty dataDir gets a new or a restored one. */
+
 import type { RestoreReport } from '../../api.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
@@ -8,6 +9,7 @@ import { createCluster } from './create-cluster.ts'
 import type { DataDir } from './data-dir.ts'
 import { expectFirstMember, expectRoomToGrow, withFounders } from './grow-cluster.ts'
 import { joinCluster } from './join-cluster.ts'
+import { expectNoLoad } from './load-marks.ts'
 import { reachBucket } from './read-cluster.ts'
 import { restoreCluster } from './restore-cluster.ts'
 import type { RestoreRequest } from './restore-request.ts'
@@ -50,6 +52,8 @@ export async function openCluster(
     await abandonUnfinished(dataDir, io, options, restore.sourceId)
     return await restoreCluster(dataDir, io, options, restore)
   }
+  const wantedId = options.clusterId ?? (await dataDir.readIntent())?.clusterId
+  if (wantedId !== undefined) await expectNoLoad(io, wantedId)
   await expectNoBrokenRestore(dataDir, io, options)
   if (options.cluster === undefined) return { cluster: await createCluster(dataDir, io, options) }
   return { cluster: await joinCluster(dataDir, io, options, options.cluster) }

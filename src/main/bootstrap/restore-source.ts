@@ -1,4 +1,5 @@
 /** Reads the objects of a cluster that may still run, and so may delete some of them meanwhile. */
+
 import {
   checkpointKey,
   checkpointNameOf,
@@ -9,7 +10,7 @@ import {
 import { CHECKPOINT_OBJECT, MANIFEST_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { CheckpointFile } from '../../codec/bucket/checkpoint-file.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
-import type { Manifest, ManifestName } from '../../codec/bucket/manifest.ts'
+import type { Manifest, ManifestName, TableDescription } from '../../codec/bucket/manifest.ts'
 import {
   type CorruptionPlace,
   corruption,
@@ -18,6 +19,7 @@ import {
 } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import { bucketFile, type Row, tableRows } from './stored-rows.ts'
 
 /** How many missing objects retrying() puts up with. */
 const MISSING_MAX = 5
@@ -53,6 +55,20 @@ export async function expectTables(io: IoRunner, { tables }: Manifest): Promise<
       const text = `${keys[i]} has ${sizes[i]} bytes, and its manifest says ${sizeBytes}`
       throw corruption(text, { file: keys[i] })
     }
+  }
+}
+
+/** As tableRows(). @throws CORRUPTION, also for a table that is not in the bucket */
+export async function* rowsOfTable(
+  io: IoRunner,
+  table: TableDescription,
+  from?: Uint8Array,
+): AsyncGenerator<Row> {
+  const key = tableKey(table)
+  try {
+    yield* tableRows(bucketFile(io, key, table.sizeBytes), from)
+  } catch (error) {
+    throw (error as MetastoreError).code === 'OUT_OF_RANGE' ? missingObject(key) : error
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Shows from the bucket alone that a stopped cluster has acknowledged no write after a sequence.
  * A row cannot say so, because the last members stop without a majority. So from data format 5 on,
- * each member that shuts down gracefully adds a note to its claim. Its next opening removes it.
+ * each node that shuts down gracefully adds a note to its claim. Its next opening removes it.
  *
  * The greatest sequence in the notes covers all acknowledged writes of a shard, if
  *  1. every member that its last noted leader knew has a note, so none runs or has crashed, and
@@ -14,18 +14,33 @@ import { decodeClaim, type ShutdownNote } from '../../codec/files/node-file.ts'
 import { readJsonBytes } from '../../shared/bucket/bucket-reads.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 
-/** By shard: no acknowledged write has a later sequence. Infinity if that is unknown. */
-export async function finalSequences(
+export interface Shutdown {
+  /** By shard: no acknowledged write has a later sequence. Infinity if that is unknown. */
+  readonly finals: readonly number[]
+  /** The members without a note, which may run or have crashed. */
+  readonly unstopped: readonly number[]
+  /** False if no node has a claim. */
+  readonly wasOpened: boolean
+}
+
+export async function readShutdown(
   io: IoRunner,
   { clusterId, shards }: ClusterFile,
-): Promise<number[]> {
+): Promise<Shutdown> {
   const keys = await io.run({ type: 'keys', prefix: `${CLUSTER_PREFIX}${clusterId}/` })
   const notes = new Map<number, ShutdownNote>()
-  for (const nodeId of claimedNodes(keys, clusterId)) {
+  const claimed = claimedNodes(keys, clusterId)
+  for (const nodeId of claimed) {
     const note = await unlessCorrupt(readNote(io, claimKey(clusterId, nodeId)))
     if (note?.shards.length === shards.length) notes.set(nodeId, note)
   }
-  return shards.map((_, shard) => finalSequence(notes, shard))
+  // The claim of a removed member stays, so the notes know the members better.
+  const members = notes.size === 0 ? claimed : [...notes.values()].flatMap(note => note.members)
+  return {
+    finals: shards.map((_, shard) => finalSequence(notes, shard)),
+    unstopped: [...new Set(members)].filter(id => !notes.has(id)),
+    wasOpened: claimed.length > 0,
+  }
 }
 
 /** @param notes by node id */

@@ -56,13 +56,17 @@ export function bucketFile(io: IoRunner, key: string, sizeBytes: number): Stored
   }
 }
 
-/** All rows of a table: keys ascend, and the newest version comes first. @throws CORRUPTION */
-export async function* tableRows(file: StoredFile): AsyncGenerator<Row> {
+/**
+ * The rows of a table: keys ascend, and the newest version comes first.
+ * @param from skips the blocks before this key
+ * @throws CORRUPTION
+ */
+export async function* tableRows(file: StoredFile, from?: Uint8Array): AsyncGenerator<Row> {
   const { index } = await readTableParts(file)
   const cursor = new BlockCursor()
   let piece: Uint8Array = new Uint8Array(0)
   let pieceAt = 0
-  for (let block = 0; block < index.blockCount; block++) {
+  for (let block = from ? index.find(from) : 0; block < index.blockCount; block++) {
     const [offset, length] = [index.offset(block), index.storedBytes(block)]
     if (offset + length > pieceAt + piece.length) {
       pieceAt = offset

@@ -5,6 +5,7 @@
  * Invariant: that file names another cluster only after the earlier one has left the bucket. So any
  * number of interruptions leaves at most one cluster, which the next attempt recognizes as its own.
  */
+
 import { CLUSTER_PREFIX, clusterKey, originKey } from '../../codec/bucket/bucket-layout.ts'
 import { type ClusterFile, encodeCluster } from '../../codec/bucket/cluster-file.ts'
 import { lineageOf } from '../../codec/bucket/origin-file.ts'
@@ -13,6 +14,7 @@ import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import type { DataDir } from './data-dir.ts'
+import { endLoad, hasLoadMark, isPublished, unfinishedLoads } from './load-marks.ts'
 import { retire } from './retirement.ts'
 
 const READS_AT_ONCE = 16
@@ -38,8 +40,9 @@ export async function abandonUnfinished(
   keptId?: string,
 ): Promise<void> {
   const begun = await dataDir.readIntent()
+  if (begun !== undefined && (await hasLoadMark(io, begun))) await endLoad(io, begun)
   if (begun === undefined || [options.clusterId, keptId].includes(begun.clusterId)) return
-  const { clusterId, shards, founders } = begun
+  const { clusterId, founders } = begun
   const key = clusterKey(clusterId)
   const present = await readJsonBytes(bucketOf(io), key)
   if (present === null || Buffer.compare(present, encodeCluster(begun)) !== 0) return
@@ -50,7 +53,26 @@ export async function abandonUnfinished(
     await io.run({ type: 'remove', keys: [key] })
   } else {
     if (founders?.[0] !== options.cluster?.nodeId) return
-    await retire(io, clusterId, shards, lineageOf(await readOrigin(bucketOf(io), shards[0])))
+    await retireUnfinished(io, begun)
   }
   options.logger.info({ clusterId }, 'the cluster of an interrupted attempt was given up')
+}
+
+/**
+ * Removes what unfinished loads into this cluster id have left in the bucket.
+ * @returns false if there was nothing to remove, or a finished cluster has the id
+ */
+export async function abandonLoads(io: IoRunner, clusterId: string): Promise<boolean> {
+  const attempts = await unfinishedLoads(io, clusterId)
+  for (const attempt of attempts) {
+    await endLoad(io, attempt)
+    if (await isPublished(io, attempt)) await retireUnfinished(io, attempt)
+  }
+  return (
+    attempts.length > 0 && (await io.run({ type: 'read', key: clusterKey(clusterId) })) === null
+  )
+}
+
+async function retireUnfinished(io: IoRunner, { clusterId, shards }: ClusterFile): Promise<void> {
+  await retire(io, clusterId, shards, lineageOf(await readOrigin(bucketOf(io), shards[0])))
 }

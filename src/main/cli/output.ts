@@ -16,6 +16,8 @@ export interface OutputFlags {
   readonly json?: boolean
 }
 
+let isBarShown = false
+
 /** Prints `value` with --json, and the paragraphs that are not empty without. */
 export function print({ json }: OutputFlags, value: unknown, ...paragraphs: string[]): void {
   const lines = paragraphs.filter(Boolean).join('\n\n').split('\n')
@@ -86,6 +88,8 @@ function cellOf([name, value]: [string, unknown]): string {
 
 /** For something that works, and should be changed. */
 export function warn(message: string): void {
+  // A progress bar may be on the line, and draws itself again below.
+  if (isBarShown) process.stderr.write('\r\x1b[K')
   process.stderr.write(`waymark: warning: ${printable(message)}\n`)
 }
 
@@ -107,9 +111,11 @@ export async function withProgress<T>(
   const options = { format, barsize: 24, clearOnComplete: true, linewrap: true }
   const bar = new SingleBar(options, Presets.shades_classic)
   bar.start(total ?? 1, 0, { note: '' })
+  isBarShown = process.stderr.isTTY
   try {
     return await work((steps = 1, note = '') => bar.increment(steps, { note }))
   } finally {
     bar.stop()
+    isBarShown = false
   }
 }

@@ -11,6 +11,7 @@ import {
   clusterIdOf,
   clusterKey,
   committedKey,
+  loadMarkKey,
   manifestKey,
   originKey,
   tableKey,
@@ -21,6 +22,7 @@ const ID = '00112233-4455-6677-8899-aabbccddeeff'
 test('names are those of the page', () => {
   assert.equal(clusterKey(ID), `cluster/${ID}/cluster.json`)
   assert.equal(committedKey(ID), `shard/${ID}/committed`)
+  assert.equal(loadMarkKey({ clusterId: 'c', shards: [ID] }), `cluster/loading-c-${ID}.json`)
   assert.equal(originKey(ID), `shard/${ID}/origin.json`)
   assert.equal(
     manifestKey({ shard: ID, epoch: 3, version: 12 }),

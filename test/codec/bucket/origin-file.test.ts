@@ -36,6 +36,14 @@ test('an origin has its golden text, and nothing else is taken for one', () => {
   for (const value of bad) refusesFile(decodeOrigin, sealed(value))
 })
 
+test('the fields of a load follow those that every release knows', () => {
+  const origin = { ...ORIGIN, dumpedSequence: 9, isCompared: true }
+  const text = new TextDecoder().decode(encodeOrigin(origin))
+  const known = TEXT.slice(0, TEXT.indexOf('"checksum"'))
+  assert.ok(text.startsWith(`${known}"dumpedSequence":9,"isCompared":true,"checksum"`), text)
+  assert.deepEqual(decodeOrigin(encodeOrigin(origin), 'f'), origin)
+})
+
 test('relatives share the history up to where they parted', () => {
   const root = { shard: 'root', ancestors: [] }
   const child = { shard: 'child', ancestors: [{ shard: 'root', sequence: 10 }] }

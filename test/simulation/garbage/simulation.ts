@@ -389,7 +389,7 @@ class GarbageSimulation {
     const named = this.#shards.flatMap(({ committed }) => committed?.tables.map(tableKey) ?? [])
     const left = [...this.#world.store.keys].filter(key => key.includes(uuid))
     const isNeeded = left.some(key => named.includes(key))
-    const expected = isNeeded ? [...named, originKey(uuid), retiredKey(uuid)] : []
+    const expected = [originKey(uuid), ...(isNeeded ? [...named, retiredKey(uuid)] : [])]
     // A reader may put its lease after the end of the cluster.
     const extra = left.find(key => !expected.includes(key) && !key.includes('/lease/'))
     if (extra !== undefined) throw new Error(`${extra} of a retired cluster was left behind`)

@@ -3,6 +3,7 @@
  * a cluster of their own. The product's code makes all their requests. This file only notes which
  * objects each of them was promised, and until when.
  */
+
 import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeLease } from '../../../src/codec/bucket/lease-file.ts'
 import { type Manifest, manifestName } from '../../../src/codec/bucket/manifest.ts'
@@ -10,6 +11,7 @@ import { isCorruption, MetastoreError } from '../../../src/codec/errors.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { findState } from '../../../src/main/bootstrap/choose-state.ts'
 import type { DataDir } from '../../../src/main/bootstrap/data-dir.ts'
+import { childOrigin, readOrigins } from '../../../src/main/bootstrap/origins.ts'
 import { groupOf, publishCluster } from '../../../src/main/bootstrap/restore-cluster.ts'
 import { retrying } from '../../../src/main/bootstrap/restore-source.ts'
 import { ShardFollower } from '../../../src/main/read-replica/shard-follower.ts'
@@ -22,7 +24,7 @@ import { clusterOf, type Holder, keysOf, SimShard } from './sim-shard.ts'
 import type { World } from './world.ts'
 
 const HELD_MS = 400
-const NO_DATA_DIR = { finishCreation: async () => {} } as unknown as DataDir
+const NO_DATA_DIR = {} as DataDir
 
 /**
  * A read replica. It refreshes a few times, at times too late, and never releases its lease.
@@ -134,8 +136,9 @@ export async function restore(
   const request = { sourceId: from.clusterId, at: 'latest', isPartial: false } as const
   const group = groupOf(io, state, cluster, 0, request)
   // The history stands for the rows of the tail, so no tail object is read.
-  group.tail.reached = upTo
-  await publishCluster(NO_DATA_DIR, io, cluster, [group], [from.uuid], { source, sources: [] })
+  const [parent] = await readOrigins(io, [from.uuid])
+  const origin = childOrigin(parent, shard.uuid, upTo)
+  await publishCluster(NO_DATA_DIR, io, cluster, [group], [origin], source)
   from.holders = from.holders.filter(one => one !== holder)
   shard.committed = group.manifest
   shard.epoch = group.epoch

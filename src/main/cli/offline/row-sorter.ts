@@ -55,7 +55,7 @@ export class RowSorter {
 
   /** The spilled rows by key. Of those with the same key, the greatest sequence counts. */
   rows(): AsyncGenerator<Row> {
-    return liveRows(this.#runs.map(tableRows))
+    return liveRows(this.#runs.map(run => tableRows(run)))
   }
 }
 

@@ -2,41 +2,78 @@
  * Compares a dump with its cluster in the bucket, for the origins of a split. A broker continues
  * its offsets without a gap only in shards that have all that their parent has acknowledged.
  */
+import { clusterKey } from '../../../codec/bucket/bucket-layout.ts'
+import { CLUSTER_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
 import type { ShardSource } from '../../../codec/bucket/origin-file.ts'
 import { unlessCorrupt } from '../../../codec/errors.ts'
-import type { Logger } from '../../base/logger.ts'
-import { clusterIdsIn } from '../../bootstrap/read-cluster.ts'
-import { finalSequences } from '../../bootstrap/shutdown-notes.ts'
-import type { IoRunner } from '../../threads/io-pool.ts'
-import { newestSequenceOf, readState } from './dump.ts'
+import { readObject } from '../../../shared/bucket/bucket-reads.ts'
+import {
+  countOf,
+  doubtOf,
+  findLaterWrites,
+  howToRepeat,
+  type LaterWrites,
+} from '../../bootstrap/later-writes.ts'
+import { dumpedSequenceOf, readOrigins } from '../../bootstrap/origins.ts'
+import { bucketOf, type IoRunner } from '../../threads/io-pool.ts'
 import type { DumpHeader } from './dump-format.ts'
 
-/** The source of the children of each dumped shard. Warns unless the dump is the newest state. */
-export async function sourcesOfSplit(
+export interface SplitSource {
+  /** The source of the children of each dumped shard. */
+  readonly sources: readonly ShardSource[]
+  /** What the split may lose, and what to do about it. */
+  readonly warning: string | undefined
+}
+
+export async function sourceOfSplit(
   io: IoRunner,
-  { clusterId, shards }: DumpHeader,
-  logger: Logger,
-): Promise<ShardSource[]> {
+  header: DumpHeader,
+  newId: string,
+): Promise<SplitSource> {
+  const { clusterId, shards } = header
   const source = { clusterId, isLatest: false, shardCount: shards.length }
-  const isInBucket = (await clusterIdsIn(io)).includes(clusterId)
-  const state = isInBucket && (await unlessCorrupt(readState(io, { clusterId, at: 'latest' })))
-  if (!state || String(state.cluster.shards) !== String(shards.map(({ id }) => id))) {
+  const later = await unlessCorrupt(writesSinceDump(io, header))
+  if (later === null) {
     const text =
       `the bucket has no readable cluster ${clusterId}, which the dump is of. A split copies no ` +
       'objects, and a broker will continue its offsets after a gap'
-    logger.warn({ clusterId }, text)
-    return shards.map(() => source)
+    return { sources: shards.map(() => source), warning: text }
   }
-  const finals = await finalSequences(io, state.cluster)
-  const sources = shards.map(({ sequence }, shard) => {
-    const isLatest = sequence >= newestSequenceOf(state.shards[shard])
-    return { ...source, isLatest, isComplete: isLatest && sequence >= finals[shard] }
+  const sources = later.shards.map(({ shipped, unshipped }) => {
+    const isLatest = shipped === 0
+    return { ...source, isLatest, isComplete: isLatest && unshipped === 0 }
   })
-  if (sources.some(({ isLatest }) => !isLatest)) {
-    const text =
-      `cluster ${clusterId} has writes that the dump lacks. Unless this is a rehearsal, stop ` +
-      'all its nodes, and dump and split it again'
-    logger.warn({ clusterId }, text)
+  const isOutdated = later.shards.some(({ shipped, unshipped = 0 }) => shipped + unshipped > 0)
+  const risks = [
+    isOutdated && `cluster ${clusterId} has writes that the dump lacks (${countOf(later)})`,
+    doubtOf(later),
+    (await isUnusedSplitOfCrash(io, header)) &&
+      `cluster ${clusterId} was split from a cluster that had not shut down gracefully, and has ` +
+        "not run since. Only its start recovers a broker's last records, which this split loses",
+  ].filter(Boolean)
+  const text = `${risks.join('; ')}. Unless this is a rehearsal, ${howToRepeat(newId)}`
+  return { sources, warning: risks.length > 0 ? text : undefined }
+}
+
+/** Null if the bucket lacks the dumped cluster. */
+async function writesSinceDump(io: IoRunner, header: DumpHeader): Promise<LaterWrites | null> {
+  const cluster = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(header.clusterId))
+  const ids = header.shards.map(({ id }) => id)
+  if (cluster === null || String(cluster.shards) !== String(ids)) return null
+  const dumped = header.shards.map(({ sequence }) => sequence)
+  return await findLaterWrites(io, cluster, dumped)
+}
+
+/** Whether the dumped cluster is a split that may lack commits, and has written nothing itself. */
+async function isUnusedSplitOfCrash(io: IoRunner, { shards }: DumpHeader): Promise<boolean> {
+  const origins = await readOrigins(
+    io,
+    shards.map(({ id }) => id),
+  )
+  if (!origins.some(({ source }) => source?.isComplete === false)) return false
+  for (const [i, origin] of origins.entries()) {
+    const loaded = await dumpedSequenceOf(io, origin)
+    if (loaded === undefined || shards[i].sequence > Math.max(1, loaded)) return false
   }
-  return sources
+  return true
 }

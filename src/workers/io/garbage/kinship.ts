@@ -1,5 +1,10 @@
 /** Tells how a shard is related to a shard of another cluster. */
-import { lineageOf, type OriginFile, sharedHistory } from '../../../codec/bucket/origin-file.ts'
+import {
+  lineageOf,
+  mayOverlap,
+  type OriginFile,
+  sharedHistory,
+} from '../../../codec/bucket/origin-file.ts'
 import type { Relative } from './decide.ts'
 
 export interface PlacedShard {
@@ -14,20 +19,13 @@ export function kinshipOf(
   other: PlacedShard,
 ): Pick<Relative, 'sharedUpTo' | 'isElder'> | undefined {
   const sharedUpTo = sharedHistory(own.origin, other.origin)
-  if (sharedUpTo === undefined || !mayOverlap(own, other)) return undefined
+  if (sharedUpTo === undefined || !maySharePartitions(own, other)) return undefined
   return { sharedUpTo, isElder: !lineageOf(other.origin).includes(own.origin.shard) }
 }
 
-/**
- * The children of a split shard have a common ancestor, but no common partition. A hash can fall
- * into two shards only if their numbers are equal modulo every common divisor of the counts.
- */
-function mayOverlap(a: PlacedShard, b: PlacedShard): boolean {
+/** The children of a split shard have a common ancestor, but no common partition. */
+function maySharePartitions(a: PlacedShard, b: PlacedShard): boolean {
   const [ofA, ofB] = [a, b].map(({ origin, shards }) => shards.indexOf(origin.shard))
   if (ofA < 0 || ofB < 0) return true
-  return (ofA - ofB) % greatestDivisor(a.shards.length, b.shards.length) === 0
-}
-
-function greatestDivisor(a: number, b: number): number {
-  return b === 0 ? a : greatestDivisor(b, a % b)
+  return mayOverlap(ofA, a.shards.length, ofB, b.shards.length)
 }

@@ -11,6 +11,7 @@ import {
   CLUSTER_PREFIX,
   isRetiredKey,
   manifestOfKey,
+  originKey,
   retiredKey,
   SHARD_PREFIX,
   shardOfKey,
@@ -69,7 +70,9 @@ export async function noteOrphans(
     if (origin === null || !lineageOf(origin).some(one => family.has(one))) continue
     const left = await readRetiredShard(bucket, shard)
     const hasRun = left.objects.some(({ key }) => manifestOfKey(key) ?? tailOfKey(key))
-    if (hasRun || family.has(shard)) found.push(left)
+    // The origin of a collected ancestor stays, and needs no further note.
+    const hasRemains = left.objects.some(({ key }) => key !== originKey(shard))
+    if (hasRun || (hasRemains && family.has(shard))) found.push(left)
   }
   const named = new Set(await living(bucket))
   // A cluster that was retired during the search has a note, which must not be overwritten.

@@ -213,7 +213,11 @@ test('a split of an outdated dump warns, and marks the shards that lack writes',
   assert.match(String(warnings), /has writes that the dump lacks/)
   await using store = await Metastore.open(options)
   for (const shard of [0, 1, 2, 3]) {
-    const source = { clusterId: old.clusterId, shardCount: 2, isComplete: false }
-    assert.deepEqual(await store.sourceOf(shard), { ...source, isLatest: shard % 2 !== parent })
+    const isLatest = shard % 2 !== parent
+    const source = { clusterId: old.clusterId, shardCount: 2, isLatest, isComplete: isLatest }
+    assert.deepEqual(await store.sourceOf(shard), {
+      ...source,
+      ...(!isLatest && { isOutdated: true }),
+    })
   }
 })
