@@ -50,6 +50,18 @@ export class Cluster {
     this.shardOf = PARTITIONS.map(partition => storeOf(engine).shardOf(partitionOf(partition)))
   }
 
+  /** The objects of all extents. */
+  get objectIds(): string[] {
+    return this.#logs.flat().map(({ objectId }) => objectId)
+  }
+
+  /** Whether this cluster has every extent of `other`. */
+  hasAllOf(other: Cluster): boolean {
+    return other.#logs.every((log, partition) =>
+      log.every(({ objectId }) => this.#logs[partition].some(own => own.objectId === objectId)),
+    )
+  }
+
   partitionsIn(shard: number): number[] {
     return PARTITIONS.filter(partition => this.shardOf[partition] === shard)
   }

@@ -9,12 +9,12 @@ import { Story } from './story.ts'
 
 /** Counts of one run, which show what its seed has covered. */
 export type SharingOutcome = Record<
-  keyof (Family['counts'] & Nemesis['counts'] & Story['counts']),
+  keyof (Family['counts'] & Nemesis['counts'] & Story['counts'] & Story['slips']['counts']),
   number
 >
 
 /** @throws SimulationFailure */
-export function simulateSharing(seed: number): Promise<SharingOutcome> {
+export function simulateSharing(seed: number, hasSlips = false): Promise<SharingOutcome> {
   return reproduced(seed, keepsTranscript => {
     const dice = new Dice(seed)
     const settings: ChainSettings = {
@@ -27,10 +27,10 @@ export function simulateSharing(seed: number): Promise<SharingOutcome> {
     }
     const site = new Site(seed, dice, settings, keepsTranscript)
     const run = async (): Promise<SharingOutcome> => {
-      const [family, nemesis] = [new Family(site), new Nemesis(site)]
+      const [family, nemesis] = [new Family(site, hasSlips), new Nemesis(site)]
       const story = new Story(site, family, nemesis)
-      await site.run(() => nemesis.during(() => story.play()))
-      return { ...story.counts, ...family.counts, ...nemesis.counts }
+      await site.run(() => nemesis.during(() => story.play(hasSlips)))
+      return { ...story.counts, ...story.slips.counts, ...family.counts, ...nemesis.counts }
     }
     return { run, transcript: site.transcript }
   })

@@ -1,4 +1,5 @@
 /** What users and operators do in one seed, while the collectors run beside them. */
+
 import assert from 'node:assert/strict'
 import type { MetastoreError } from '../../../src/codec/errors.ts'
 import { partitionOf } from '../../store/append/calls.ts'
@@ -6,9 +7,13 @@ import type { Dice } from '../../support/dice.ts'
 import type { Site } from '../chains/site.ts'
 import { type Cluster, DELAY_MS, PARTITIONS, storeOf, type Upload } from './cluster.ts'
 import { type Family, TTL_MS } from './family.ts'
+import { Dump, Load } from './loads.ts'
 import type { Nemesis } from './nemesis.ts'
+import { Slips } from './slips.ts'
 
 const ACTIONS = 40
+const SLIPS = 3
+const ACTIONS_A_SLIP = 4
 const ACTIVE_MAX = 4
 const SHARDS_MAX = 9
 /** The delay is then over by every node's clock. */
@@ -20,6 +25,7 @@ type Action = (cluster: Cluster) => Promise<unknown>
 
 export class Story {
   readonly counts = { shared: 0, ordinary: 0, checkpoints: 0, deletedEarly: 0, acceptedLeaks: 0 }
+  readonly slips: Slips
   readonly #site: Site
   readonly #dice: Dice
   readonly #family: Family
@@ -33,14 +39,21 @@ export class Story {
     this.#dice = site.dice.fork()
     this.#family = family
     this.#nemesis = nemesis
+    this.slips = new Slips(this.#dice, family, {
+      produce: cluster => this.#produceShared(cluster),
+      collectAfterDelay: () => this.#collectAfterDelay(),
+    })
   }
 
-  async play(): Promise<void> {
+  async play(hasSlips: boolean): Promise<void> {
     const dice = this.#dice
     const { active, bucket } = this.#family
     await this.#family.found()
     const actions = this.#drawActions()
-    for (let i = 0; i < ACTIONS; i++) await dice.pick(actions)(dice.pick(active))
+    for (let i = 1; i <= (hasSlips ? SLIPS * ACTIONS_A_SLIP : ACTIONS); i++) {
+      await dice.pick(actions)(dice.pick(active))
+      if (hasSlips && i % ACTIONS_A_SLIP === 0) await this.#slip(dice.pick(active))
+    }
     while (active.length > 1) {
       await this.#family.retire(dice.pick(active))
       if (dice.chance(50)) await this.#collectAfterDelay()
@@ -142,7 +155,8 @@ export class Story {
   /** Two nodes, or two calls on one node, let the collectors of different shards overlap. */
   #collectInBackground({ machines }: Cluster): void {
     const onFailure = (error: MetastoreError): void => {
-      if (!error.retryable && error.code !== 'INDETERMINATE') this.#site.onDefect(error)
+      if (!error.retryable && !['INDETERMINATE', 'CLOSED'].includes(error.code))
+        this.#site.onDefect(error)
     }
     for (const machine of [this.#dice.pick(machines), this.#dice.pick(machines)]) {
       machine.host.later(this.#dice.between(0, 300), () => {
@@ -173,11 +187,19 @@ export class Story {
     const factors = [1, 2, 2, 3].filter(factor => factor * file.shards.length <= SHARDS_MAX)
     const copy = await (dice.chance(50)
       ? this.#family.restore(source, at)
-      : this.#family.load(source, at, dice.pick(factors)))
+      : this.#family.load(new Load(new Dump(source, at), dice.pick(factors))))
     if (dice.chance(55)) return
     // It was a move, or a rehearsal.
     await this.#family.retire(dice.pick([source, copy]))
     await this.#collectAfterDelay()
+  }
+
+  async #slip(source: Cluster): Promise<void> {
+    const dice = this.#dice
+    if (this.#family.active.length >= ACTIVE_MAX) return
+    const factorMax = 2 * source.file.shards.length <= SHARDS_MAX ? 2 : 1
+    if (factorMax === 2 && dice.chance(50)) await this.slips.splitCarelessly(source)
+    else await this.slips.loadRetiredCopy(source, dice.whole(1, factorMax))
   }
 
   /**
