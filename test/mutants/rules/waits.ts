@@ -106,7 +106,7 @@ export const WAIT_MUTANTS: readonly Mutant[] = [
     file: 'src/main/api/shared-read.ts',
     find: 'this.#queries, this.#consistency,',
     replacement: "this.#queries, 'leader',",
-    test: [SIMULATED, 'no stale plan'],
+    test: [SIMULATED, 'without a quorum'],
   },
   {
     rule: 'a change ends the delay of a late start',

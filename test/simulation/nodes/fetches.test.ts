@@ -138,3 +138,17 @@ test('a fetch gets the appends that its shards commit together, in two round tri
     })
   })
 })
+
+test('a leader without a quorum serves no shared read', async () => {
+  await simulateNodes(1, SETTINGS, async stage => {
+    await begun(stage)
+    await succeed(stage, 'fetches', [await openStateless(stage)], async store => {
+      const requests = [{ topicPartition: partitionIn(store, 0), offset: 0 }]
+      await store.planFetch(requests)
+      stage.tcp.cut = from => from === 2 || from === 3
+      const both = [1, 2].map(() => store.planFetch(requests, { ...WAITING, waitMs: 200 }))
+      assert.deepEqual((await Promise.all(both)).flatMap(basesOf), ['UNAVAILABLE', 'UNAVAILABLE'])
+      stage.tcp.cut = NO_CUT
+    })
+  })
+})

@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { type FetchOptions, Metastore, MetastoreError } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { SHARED_EXTENTS_MAX, SharedRead } from '../../../src/main/api/shared-read.ts'
+import { AttachedEngine } from '../../../src/main/attached/attached-engine.ts'
 import { ServedReads } from '../../../src/main/threads/served-reads.ts'
 import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
@@ -31,10 +32,17 @@ function times<T>(length: number, call: (i: number) => Promise<T>): Promise<T[]>
 test('shared reads', async t => {
   const bucket = new TestBucket()
   await using cluster = await TestCluster.start(1, { shards: 1, objectStore: bucket, ...NO_CACHES })
-  await using guest = await Metastore.open(cluster.statelessOptions())
+  await using guest = await Metastore.open(cluster.statelessOptions({ electionTimeoutMs: 2000 }))
   await using attached = await Metastore.attach(guest.share())
   const [leader, [shard]] = [cluster.node(1), engineOf(guest).clusterShards]
   const shared = t.mock.method(SharedRead.prototype, 'run').mock
+  // With this round trip, a busy machine does not make a shared read look slow.
+  const roundTrips = [engineOf(guest), AttachedEngine.prototype].map(
+    (engine: { roundTripMs: number }) => t.mock.getter(engine, 'roundTripMs', () => 60_000).mock,
+  )
+  const setRoundTrip = (timeMs: number): void => {
+    for (const mock of roundTrips) mock.mockImplementation(() => timeMs)
+  }
   let partitions = 0
   /** A new partition, whose extents come after the reader has seen its end. */
   const followed = async (reader: Reader, extents: number): Promise<number> => {
@@ -48,6 +56,10 @@ test('shared reads', async t => {
     shared.resetCalls()
     return partitions
   }
+
+  await t.test('an attached store has the limits of its node', () => {
+    assert.equal(attached.electionTimeoutMs, 2000)
+  })
 
   await t.test('fetches share one read and one listener, and keep their budgets', async () => {
     for (const reader of [guest, attached]) {
@@ -64,12 +76,18 @@ test('shared reads', async t => {
   })
 
   await t.test('a plan beyond the limit is read again, and a backlog is read alone', async () => {
-    const extents = SHARED_EXTENTS_MAX / 16 + 1
-    const partition = await followed(guest, extents)
-    // A fetch reads a short plan once more, so they are enough to reach the limit twice.
-    const lengths = () => times(33, async () => (await fetch(guest, partition)).length)
-    assert.deepEqual(new Set([...(await lengths()), ...(await lengths())]), new Set([extents]))
-    assert.equal(shared.callCount(), 1)
+    const length = SHARED_EXTENTS_MAX / 16 + 1
+    const topicPartition = partitionOf(++partitions)
+    const batches = Array.from({ length }, (_, i) => ({ topicPartition, position: 20 * i }))
+    const lengths = () =>
+      times(16, async () => (await fetch(guest, partitions, { waitMs: 3_600_000 })).length)
+    const woken = lengths()
+    await until(() => engineOf(guest).waits.count === 16)
+    await append(leader, ...batches)
+    assert.deepEqual(new Set(await woken), new Set([length]))
+    shared.resetCalls()
+    assert.deepEqual(new Set(await lengths()), new Set([length]))
+    assert.equal(shared.callCount(), 0)
   })
 
   await t.test(
@@ -86,7 +104,9 @@ test('shared reads', async t => {
     },
   )
 
-  await t.test('a cold or failing partition does not hold up the others', async () => {
+  await t.test('a cold or failing partition does not hold up the others', async t => {
+    setRoundTrip(0)
+    t.after(() => setRoundTrip(60_000))
     for (const reader of [guest, attached]) {
       for (const fault of ['hold', 'fail'] as const) {
         const cold = await followed(reader, 2)
@@ -119,8 +139,6 @@ test('shared reads', async t => {
     const partition = await followed(guest, 1)
     await leader.flush()
     using held = bucket.hold(TABLE_GETS)
-    // With this round trip, the read is never taken for slow.
-    t.mock.getter(engineOf(guest), 'roundTripMs', () => 60_000)
     const cancels = t.mock.method(ServedReads.prototype, 'cancel').mock
     const stops = [new AbortController(), new AbortController()]
     const aborted = times(2, i =>
