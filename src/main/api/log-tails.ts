@@ -28,8 +28,11 @@ export function noteTails(queries: readonly FetchQuery[], { sequence, plans }: S
     if (sequence < tail.sequence) continue
     const reachesEnd = offsetAfter(plan, queries[i]) === nextOffset
     const firstOffset = reachesEnd ? (extents.at(-TAIL_EXTENTS)?.baseOffset ?? offset) : nextOffset
-    tail.firstOffset =
-      nextOffset === tail.nextOffset ? Math.min(firstOffset, tail.firstOffset) : firstOffset
+    // Other consumers are still at the previous end, which stays in the tail if little follows.
+    const keptOffset = nextOffset === tail.nextOffset ? tail.firstOffset : tail.nextOffset
+    const isBacklog = offset >= keptOffset && extents.length > TAIL_EXTENTS
+    const keeps = !isBacklog && tail.readAtMs >= readAtMs - TAIL_TTL_MS
+    tail.firstOffset = keeps ? Math.min(firstOffset, keptOffset) : firstOffset
     tail.nextOffset = nextOffset
     tail.sequence = sequence
     tail.readAtMs = readAtMs

@@ -32,7 +32,7 @@ function times<T>(length: number, call: (i: number) => Promise<T>): Promise<T[]>
 test('shared reads', async t => {
   const bucket = new TestBucket()
   await using cluster = await TestCluster.start(1, { shards: 1, objectStore: bucket, ...NO_CACHES })
-  await using guest = await Metastore.open(cluster.statelessOptions({ electionTimeoutMs: 2000 }))
+  await using guest = await Metastore.open(cluster.statelessOptions())
   await using attached = await Metastore.attach(guest.share())
   const [leader, [shard]] = [cluster.node(1), engineOf(guest).clusterShards]
   const shared = t.mock.method(SharedRead.prototype, 'run').mock
@@ -57,10 +57,6 @@ test('shared reads', async t => {
     return partitions
   }
 
-  await t.test('an attached store has the limits of its node', () => {
-    assert.equal(attached.electionTimeoutMs, 2000)
-  })
-
   await t.test('fetches share one read and one listener, and keep their budgets', async () => {
     for (const reader of [guest, attached]) {
       const partition = await followed(reader, 3)
@@ -73,6 +69,13 @@ test('shared reads', async t => {
       const mixed = await times(2, i => fetch(reader, partition, {}, 4 - 2 * i))
       assert.deepEqual([mixed, shared.callCount()], [['OUT_OF_RANGE', [2]], 2])
     }
+  })
+
+  await t.test("a producer's read of the offsets leaves the consumers in the tail", async () => {
+    const partition = await followed(guest, 3)
+    await fetch(guest, partition, { maxBytes: 0, consistency: 'stale' })
+    await times(2, () => fetch(guest, partition))
+    assert.equal(shared.callCount(), 1)
   })
 
   await t.test('a plan beyond the limit is read again, and a backlog is read alone', async () => {
@@ -159,4 +162,13 @@ test('shared reads', async t => {
       assert.deepEqual(plans, [[0], [0]])
     }
   })
+})
+
+test("an attached thread knows its node's election timeout and round trip", async () => {
+  await using cluster = await TestCluster.start(1, { shards: 1 })
+  await using guest = await Metastore.open(cluster.statelessOptions({ electionTimeoutMs: 2000 }))
+  const engine = await AttachedEngine.attach(guest.share(), 'metastore')
+  await using _ = { [Symbol.asyncDispose]: () => engine.close() }
+  assert.equal(engine.electionTimeoutMs, 2000)
+  await until(() => engine.roundTripMs > 0)
 })
