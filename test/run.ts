@@ -25,7 +25,8 @@ import { programOf } from './runner/program.ts'
 import { Report } from './runner/report.ts'
 
 const TIMEOUT_MS = 1_200_000
-const BACKGROUND_TIMEOUT_MS = 3 * TIMEOUT_MS
+/** For files with a low priority, and those of a release, whose soak takes over 20 minutes. */
+const LONG_TIMEOUT_MS = 3 * TIMEOUT_MS
 /** A file may start several processes, each with some hundred MB. */
 const CORES_MAX = 8
 /** A file with so much work starts brokers, JVMs or servers: it may wait at first, and then fill the cores. */
@@ -109,11 +110,11 @@ const neverIdle: Look = () => lookAtCores().then(() => Number.POSITIVE_INFINITY)
 process.exitCode = 1
 await Promise.all([
   runPaced(
-    foreground.map(file => jobOf(file, TIMEOUT_MS)),
+    foreground.map(file => jobOf(file, file.isForRelease ? LONG_TIMEOUT_MS : TIMEOUT_MS)),
     cores,
   ),
   runPaced(
-    background.map(file => jobOf(file, BACKGROUND_TIMEOUT_MS)),
+    background.map(file => jobOf(file, LONG_TIMEOUT_MS)),
     Math.ceil(cores / 2),
     neverIdle,
   ),

@@ -1,0 +1,54 @@
+/** One broker of the example. cluster.ts runs a bundle of this file beside the installed package. */
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Metastore, type MetastoreOptions, serveStatusPage } from 'waymark'
+import { LeaderlessLog } from 'waymark/leaderless'
+import { createBroker } from '../../../../examples/leaderless/broker.ts'
+import type { Address } from '../../../../examples/leaderless/messages.ts'
+import { Topics } from '../../../../examples/leaderless/topics.ts'
+import { ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
+
+/** The parent stands for a control plane, and sends this after each change. */
+export interface Control {
+  readonly live: Address[]
+  readonly maintains: boolean
+}
+
+export interface Setup {
+  readonly options: MetastoreOptions
+  readonly address: Address
+  readonly statusPort: number
+  readonly control: Control
+}
+
+const setup: Setup = JSON.parse(process.argv[2])
+let { control } = setup
+process.on('message', (message: Control) => {
+  control = message
+})
+process.on('disconnect', () => process.exit(1))
+
+const print = ({ err, ...details }: { err?: Error }, message: string): void =>
+  console.error(message, JSON.stringify({ cause: err?.message, ...details }))
+const logger = { debug() {}, info() {}, warn: print, error: print }
+const store = await Metastore.open({ ...setup.options, logger })
+await serveStatusPage(store, { port: setup.statusPort })
+const log = new LeaderlessLog(store)
+const topics = new Topics(store, PARTITIONS)
+/** The last digit of a client's id chooses its broker, so that each broker gets its share. */
+const assign = (ids: number[], client: string): number =>
+  ids[(Number(client.at(-1)) || 0) % ids.length]
+const server = createBroker(store, log, topics, () => control.live, assign)
+await once(server.listen(setup.address.port, setup.address.host), 'listening')
+process.send?.(import.meta.resolve('waymark/leaderless'))
+
+const maintained = [...Object.keys(TOPICS), ORDERS].map(name => {
+  return { topicId: topics.idOf(name), ...TOPICS[name]?.limits }
+})
+while (!store.isStateless) {
+  await sleep(STEP_MS / 3)
+  if (!control.maintains) continue
+  const begunAt = Date.now()
+  const { errors, ...report } = await log.maintain(maintained)
+  print({ ...report, err: errors[0] }, `a round took ${Date.now() - begunAt} ms`)
+}

@@ -1,0 +1,91 @@
+/** Takes the soak's samples from the brokers' metrics, from the bucket and from the system. */
+import { cpus } from 'node:os'
+import type { FaultProxy } from '../../../../test/s3/fault-proxy.ts'
+import { megabytes, type Sample, sampleText, type Trend, trendsOf } from '../../soak/samples.ts'
+import { listObjects } from './bucket.ts'
+import { BROKERS, type BrokerState, type Cluster } from './cluster.ts'
+import { type Load, totalOf } from './load.ts'
+import { BYTES_A_SECOND, VALUE_BYTES } from './plan.ts'
+import type { Processes } from './processes.ts'
+
+const INTERVAL_MS = 10_000
+
+/** Here `batches` counts records, and `cpuSeconds` is that of the whole machine. */
+interface ClusterSample extends Sample {
+  /** In the order of BROKERS. */
+  readonly states: readonly (BrokerState | undefined)[]
+  readonly backlogSeconds: number
+  /** The bucket without the store's own files. */
+  readonly recordBytes: number
+}
+
+export class Monitor {
+  readonly samples: ClusterSample[] = []
+  readonly #cluster: Cluster
+  readonly #load: Load
+  readonly #firstCpuSeconds = busySeconds()
+
+  constructor(cluster: Cluster, load: Load) {
+    this.#cluster = cluster
+    this.#load = load
+  }
+
+  get last(): ClusterSample {
+    return this.samples[this.samples.length - 1]
+  }
+
+  /** Rejects when the processes end. */
+  async run(processes: Processes, proxy: FaultProxy): Promise<never> {
+    for (; ; await processes.sleep(INTERVAL_MS)) {
+      this.samples.push(await this.#take())
+      const { seconds, batches, backlogSeconds, states } = this.last
+      const details = [
+        sampleText(this.last).replace('batches', 'records'),
+        `producers ${(seconds - (batches * VALUE_BYTES) / BYTES_A_SECOND).toFixed()} s behind`,
+        `backlog ${backlogSeconds.toFixed()} s`,
+        `${proxy.requests.splice(0).length} requests`,
+        `brokers ${states.map(state => megabytes(state?.residentBytes ?? 0)).join(' ')}`,
+      ]
+      processes.note(details.join(', '))
+    }
+  }
+
+  /** Each broker's memory has its own trend, because the sum could hide a leak in one. */
+  trendsSince(firstSample: number): Trend[] {
+    const samples = this.samples.slice(firstSample)
+    const memories = BROKERS.map((id, i) => {
+      const [memory] = trendsOf(samples.map(one => ({ ...one, ...one.states[i] })))
+      return { ...memory, text: `broker ${id}: ${memory.text}` }
+    })
+    // The number of objects is left out, because a busier machine uploads fewer and larger ones.
+    const [, , bucketBytes] = trendsOf(samples)
+    return [bucketBytes, ...memories]
+  }
+
+  async #take(): Promise<ClusterSample> {
+    const objects = await listObjects()
+    const states = await Promise.all(BROKERS.map(id => this.#cluster.stateOf(id)))
+    const live = states.filter(state => state !== undefined)
+    const waits = live.flatMap(({ metrics }) => metrics.all('upkeep_wait_seconds'))
+    return {
+      seconds: (Date.now() - this.#load.startMs) / 1000,
+      batches: totalOf(this.#load.producer.nextOffsets),
+      residentBytes: sum(live, state => state.residentBytes),
+      objects: objects.length,
+      bucketBytes: sum(objects, ({ Size = 0 }) => Size),
+      recordBytes: sum(objects, ({ Key, Size = 0 }) => (Key?.includes('object/') ? Size : 0)),
+      aliveBytes: sum(live, ({ metrics }) => metrics.sum('object_used_bytes')),
+      cpuSeconds: busySeconds() - this.#firstCpuSeconds,
+      backlogSeconds: Math.max(...waits.map(({ value }) => value)),
+      states,
+    }
+  }
+}
+
+function busySeconds(): number {
+  return sum(cpus(), ({ times }) => times.user + times.nice + times.sys) / 1000
+}
+
+function sum<T>(items: readonly T[], amountOf: (item: T) => number): number {
+  return items.reduce((total, item) => total + amountOf(item), 0)
+}

@@ -1,0 +1,41 @@
+/** The length, the rate and the topics of a soak. */
+
+export interface Topic {
+  /** The records a second of each partition. Record n has the timestamp `startMs` + n / rate. */
+  readonly rates: readonly number[]
+  readonly limits: { readonly retentionMs?: number; readonly retentionBytes?: number }
+}
+
+export const PARTITIONS = 24
+export const VALUE_BYTES = 2000
+export const FULL_MINUTES = 20
+export const MINUTES: number = setting('WAYMARK_SOAK_MINUTES', FULL_MINUTES)
+export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 8)
+/** A minute of the full run. A shorter run shrinks its schedule and its retention alike. */
+export const STEP_MS: number = (60_000 * MINUTES) / FULL_MINUTES
+
+/** The topics share objects, so those that keep their records leave the objects sparse. */
+export const TOPICS: Readonly<Record<string, Topic>> = {
+  brief: { rates: ratesOf(0.75), limits: { retentionMs: Math.round(1.5 * STEP_MS) } },
+  longer: { rates: ratesOf(0.045), limits: { retentionMs: Math.round(5 * STEP_MS) } },
+  sized: {
+    rates: ratesOf(0.2),
+    limits: { retentionBytes: Math.round((0.02 * BYTES_A_SECOND * STEP_MS) / 1000) },
+  },
+  kept: { rates: ratesOf(0.005), limits: {} },
+}
+/** kafkajs writes this topic, which keeps all its records. */
+export const ORDERS = 'orders'
+
+/** The first four partitions each get five times as much as another. */
+function ratesOf(share: number): number[] {
+  const weights = Array.from({ length: PARTITIONS }, (_, partition) => (partition < 4 ? 5 : 1))
+  const total = weights.reduce<number>((sum, weight) => sum + weight, 0)
+  return weights.map(weight => (share * BYTES_A_SECOND * weight) / total / VALUE_BYTES)
+}
+
+function setting(name: string, fallback: number): number {
+  const value = Number(process.env[name] ?? fallback)
+  if (!(Number.isFinite(value) && value > 0)) throw new Error(`${name} must be a positive number`)
+  return value
+}
