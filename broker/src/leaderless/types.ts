@@ -30,7 +30,7 @@ export interface LeaderlessLogOptions {
   awaitTail?: boolean
   /** How long close() waits for uploads and commits. Default 10 000. */
   closeTimeoutMs?: number
-  /** Whether maintain() merges small extents, which saves GETs in replays. Default true. */
+  /** Whether maintain() merges extents below 224 KiB, which saves GETs in replays. Default true. */
   levelling?: boolean
 }
 
