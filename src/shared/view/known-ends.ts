@@ -4,7 +4,7 @@
  *
  * Invariants
  *  1. An append adds extents from the log's next offset on. The first append, and every other
- *     change of a log, writes or deletes the partition's row.
+ *     change of a log, writes or deletes the partition's row. So only appends follow that row.
  *  2. The memtables have all rows above the manifest's last sequence. The sequences of its tables
  *     would not tell that, because a compaction drops deletes.
  *  3. A calling thread sees only committed rows, so its ends stay true for their sequence after a
@@ -15,6 +15,7 @@
  */
 import { KeyBuilder } from '../../codec/keys.ts'
 import { lastOffsetAt } from '../../codec/located-extent.ts'
+import { decodePartition } from '../../codec/rows.ts'
 import type { ExtentHints } from '../memtable/extent-hints.ts'
 import type { ExtentsPlace, LogEnds } from '../memtable/extents-place.ts'
 import type { Memtable } from '../memtable/memtable.ts'
@@ -36,15 +37,16 @@ export function knownEnds(
   place: ExtentsPlace,
   sequence: number,
 ): LogEnds | undefined {
-  const { ends } = place
-  if (ends === undefined || ends.sequence === sequence) return ends
+  const known = place.ends
+  if (known === undefined || known.sequence === sequence) return known
+  const ends = newestEnds(memtables, place, known, sequence)
+  if (ends === undefined) return undefined
   if (ends.sequence > sequence || ends.sequence < flushedSequence) return undefined
   let { nextOffset } = ends
   let hints: ExtentHints | undefined
   for (let at = 0; at < memtables.length; at++) {
     const memtable = memtables[at]
     if (memtable.rowCount === 0) continue
-    if (hasRowAfter(memtable, place, ends.sequence, sequence)) return undefined
     hints = hints === undefined ? place : hints.older
     if (hints.isAbove(memtable, place, Number.MAX_SAFE_INTEGER, sequence)) continue
     const { atomics: words, data } = memtable.arena
@@ -58,19 +60,29 @@ export function knownEnds(
   }
   ends.nextOffset = nextOffset
   ends.sequence = sequence
+  place.ends = ends
   return ends
 }
 
-/** Whether the partition's row has a version in (after, sequence]. */
-function hasRowAfter(
-  memtable: Memtable,
+/** The ends in the partition's row, if that is newer than `known`. Undefined if it is deleted. */
+function newestEnds(
+  memtables: readonly Memtable[],
   place: ExtentsPlace,
-  after: number,
+  known: LogEnds,
   sequence: number,
-): boolean {
-  if (memtable.partitionSequence <= after) return false
-  const row = memtable.find(keys.partition(place.tp), sequence, search)
-  return row !== 0 && memtable.nodes.sequenceOf(row) > after
+): LogEnds | undefined {
+  for (let at = 0; at < memtables.length; at++) {
+    const memtable = memtables[at]
+    if (memtable.partitionSequence <= known.sequence) continue
+    const { nodes } = memtable
+    const key = keys.partition(place.tp)
+    const row = memtable.find(key, sequence, search)
+    if (row === 0 || nodes.sequenceOf(row) <= known.sequence) continue
+    if (nodes.isDelete(row)) return undefined
+    const { startOffset, nextOffset } = decodePartition(key, memtable.value(row))
+    return { sequence: nodes.sequenceOf(row), startOffset, nextOffset }
+  }
+  return known
 }
 
 /** The oldest version of the last key that a snapshot has in a list of extents; or 0. */

@@ -17,6 +17,13 @@ export const PLAN_MUTANTS: readonly Mutant[] = [
     test: HISTORIES,
   },
   {
+    rule: "remembered ends do not outlast the delete of the partition's row",
+    file: 'src/shared/view/known-ends.ts',
+    find: 'if (nodes.isDelete(row)) return undefined',
+    replacement: 'if (nodes.isDelete(row)) return known',
+    test: [WEAK, 'a removal'],
+  },
+  {
     rule: 'remembered ends do not serve an older snapshot',
     file: 'src/shared/view/known-ends.ts',
     find: 'ends.sequence > sequence || ',

@@ -60,6 +60,6 @@ for (const [scene, [visible, write]] of Object.entries(SCENES)) {
       }
     }
     assert.ok(weak.explore(() => new Memtable(memory), read) > 1)
-    assert.equal(followed > 0, visible.startOffset === FIRST)
+    assert.ok(followed > 0)
   })
 }
