@@ -1,6 +1,6 @@
 /** The metrics and the traffic of a LeaderlessLog, under the broker's names. */
-import type { Logger, Traffic } from 'waymark'
-import { clock, type Family, type Reporter } from 'waymark/internal'
+import type { Logger, MetricFamily, Reporter, Traffic } from 'waymark'
+import { clock } from 'waymark/internal'
 import type { SharedResult } from '../base/shared-result.ts'
 import { familiesOf } from '../metrics/families.ts'
 import { COUNTED_METRICS, NODE_METRICS, type ObjectUse } from '../metrics/log-tables.ts'
@@ -29,11 +29,11 @@ export class LogReporter implements Reporter {
     return { ...rates, partitions, throttled: [], hasPrivateNames: false }
   }
 
-  ownMetrics(): Family[] {
+  ownMetrics(): MetricFamily[] {
     return familiesOf(COUNTED_METRICS, { counts: this.#parts.observer.counts, topics: TOPICS })
   }
 
-  async nodeMetrics(): Promise<Family[]> {
+  async nodeMetrics(): Promise<MetricFamily[]> {
     const { store, closing } = this.#parts
     const leads = (shard: number): boolean =>
       isWritable(store) && store.leaderOf(shard)?.nodeId === store.nodeId

@@ -1,5 +1,5 @@
 /** Turns a table of metrics into the values of one scrape. */
-import type { Family, Series } from 'waymark/internal'
+import type { MetricFamily, MetricSeries } from 'waymark'
 import { BOUNDS_MS, type Durations } from './durations.ts'
 
 const PREFIX = 'waymark_broker_'
@@ -20,7 +20,7 @@ export type Table<S> = Readonly<Record<string, Definition<S>>>
 
 type Rewrite = (labelNames: readonly string[], samples: readonly Sample[]) => readonly Sample[]
 
-export function familiesOf<S>(table: Table<S>, scraped: S, rewrite?: Rewrite): Family[] {
+export function familiesOf<S>(table: Table<S>, scraped: S, rewrite?: Rewrite): MetricFamily[] {
   return Object.entries(table).map(([ending, { help, labels = [], read }]) => {
     const name = PREFIX + ending
     const samples = rewrite?.(labels, read(scraped)) ?? read(scraped)
@@ -50,7 +50,7 @@ function typeOf(name: string): string {
   return name.endsWith('_duration_seconds') ? 'histogram' : 'gauge'
 }
 
-function seriesOf(name: string, labelNames: readonly string[], sample: Sample): Series[] {
+function seriesOf(name: string, labelNames: readonly string[], sample: Sample): MetricSeries[] {
   const [value, ...texts] = sample
   if (value === undefined) return []
   const labels = Object.fromEntries(labelNames.map((label, i) => [label, texts[i]]))
@@ -58,9 +58,13 @@ function seriesOf(name: string, labelNames: readonly string[], sample: Sample): 
   return histogramOf(name, labels, value)
 }
 
-function histogramOf(name: string, labels: Series['labels'], durations: Durations): Series[] {
+function histogramOf(
+  name: string,
+  labels: MetricSeries['labels'],
+  durations: Durations,
+): MetricSeries[] {
   let count = 0
-  const buckets = Array.from(durations.buckets, (added, i): Series => {
+  const buckets = Array.from(durations.buckets, (added, i): MetricSeries => {
     count += added
     const le = i < BOUNDS_MS.length ? String(BOUNDS_MS[i] / 1000) : '+Inf'
     return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: count }

@@ -56,6 +56,7 @@ test('a known load gives its traffic, errors and bytes, until the log is closed'
   assert.equal((await kit.store.trafficOfMembers()).get(kit.store.nodeId)?.recordsIn, 77)
   kit.store.setTrafficSource(undefined)
 
+  assert.throws(() => kit.store.host.add({} as never), /reporter.traffic must be a function/)
   await log.close()
   assert.doesNotMatch(await kit.store.metrics(), /waymark_broker_/)
   assert.equal((await kit.store.trafficOfMembers()).size, 0)

@@ -5,7 +5,7 @@
  * Invariant: a reporter has at most one report in flight, and none follows its removal.
  */
 import { clock, type Timer } from '../../shared/clock.ts'
-import type { Host, Reporter } from '../base/host.ts'
+import { checkReporter, type Host, type Reporter } from '../base/host.ts'
 import type { Logger } from '../base/logger.ts'
 import type { OwnerLine } from './owner-line.ts'
 
@@ -28,6 +28,7 @@ export class AttachedHost implements Host {
   }
 
   add(reporter: Reporter): () => void {
+    checkReporter(reporter)
     const number = ++this.#lastNumber
     const schedule = (delayMs: number, hasNode: boolean): void => {
       // A report fails only when the store has ended.

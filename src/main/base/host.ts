@@ -2,47 +2,47 @@
  * Lets a part that is built on a store, such as a LeaderlessLog, report through the store's logger,
  * metrics and status page. All values are plain data, so that an attached thread can post them.
  */
+
+import { checkFunction } from './checks.ts'
 import type { Logger } from './logger.ts'
 import type { Traffic } from './traffic-types.ts'
 
-/** A line of Prometheus's text, as prom-client takes it. */
-export interface Series {
+/** A line of Prometheus's text. */
+export interface MetricSeries {
   readonly metricName: string
   readonly labels: Readonly<Record<string, string>>
   readonly value: number
 }
 
-export interface Family {
+/** A metric with all its series. */
+export interface MetricFamily {
   readonly name: string
   readonly help: string
   readonly type: string
-  readonly values: readonly Series[]
+  readonly values: readonly MetricSeries[]
 }
 
+/** The reports of a part. Its functions must not fail. */
 export interface Reporter {
   traffic(): Traffic
   /** The part's own metrics. The store adds the label `log`, which tells the parts apart. */
-  ownMetrics(): Family[]
-  /** The metrics of the whole node, for which the store asks only one part. It never rejects. */
-  nodeMetrics(): Promise<Family[]>
+  ownMetrics(): MetricFamily[]
+  /** The metrics of the whole node, for which the store asks only one part. */
+  nodeMetrics(): Promise<MetricFamily[]>
 }
 
+/** See `Metastore.host`. */
 export interface Host {
   readonly logger: Logger
   /** @returns the function that removes the reporter */
   add(reporter: Reporter): () => void
 }
 
-/** The symbol is registered, because a process may have loaded the package twice. */
-const HOST = Symbol.for('waymark.host')
-
-export function setHost(store: object, host: Host | undefined): void {
-  Object.defineProperty(store, HOST, { value: host })
-}
-
-/** @returns undefined for a store of an earlier release */
-export function hostOf(store: object): Host | undefined {
-  return Reflect.get(store, HOST)
+/** @throws INVALID_REQUEST */
+export function checkReporter(reporter: Reporter): void {
+  for (const name of ['traffic', 'ownMetrics', 'nodeMetrics'] as const) {
+    checkFunction(reporter?.[name], `reporter.${name}`)
+  }
 }
 
 /** The host on the thread that has opened the store. */
@@ -56,6 +56,7 @@ export class OwnerHost implements Host {
   }
 
   add(reporter: Reporter): () => void {
+    checkReporter(reporter)
     let number = 0
     while (this.#reporters.has(number)) number++
     this.#reporters.set(number, reporter)
@@ -68,10 +69,10 @@ export class OwnerHost implements Host {
     return Array.from(this.#reporters.values(), reporter => reporter.traffic())
   }
 
-  async metrics(): Promise<Family[]> {
+  async metrics(): Promise<MetricFamily[]> {
     const [oldest] = this.#reporters.values()
     const ofNode = (await oldest?.nodeMetrics()) ?? []
-    const families = new Map<string, Family>()
+    const families = new Map<string, MetricFamily>()
     for (const [number, reporter] of this.#reporters) {
       const log = String(number)
       for (const family of reporter.ownMetrics()) {

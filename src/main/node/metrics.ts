@@ -10,7 +10,7 @@ import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus, Trouble } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
 import { CALL_NAMES, CALL_TRAITS } from '../base/counted-calls.ts'
-import type { Family } from '../base/host.ts'
+import type { MetricFamily } from '../base/host.ts'
 import { BUCKETS, OUTCOMES, STEP, ThreadCounts } from '../base/thread-counts.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
@@ -43,7 +43,7 @@ export function promClient(): typeof import('prom-client') {
 }
 
 /** The text format of Prometheus. */
-export function textOfFamilies(families: readonly Family[]): Promise<string> {
+export function textOfFamilies(families: readonly MetricFamily[]): Promise<string> {
   const registry = new (promClient().Registry)()
   // The library's own Histogram cannot take buckets that are counted already.
   for (const family of families) registry.registerMetric({ ...family, get: () => family } as never)

@@ -1,13 +1,13 @@
 /** The owner's copies of the reports of one attached thread (attached/attached-host.ts). */
-import type { Family, Host } from '../base/host.ts'
+import type { Host, MetricFamily } from '../base/host.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Traffic } from '../base/traffic-types.ts'
 
 export interface Report {
   readonly traffic: Traffic
-  readonly ownMetrics: Family[]
+  readonly ownMetrics: MetricFamily[]
   /** It is absent unless the owner has asked for it. */
-  readonly nodeMetrics?: Family[]
+  readonly nodeMetrics?: MetricFamily[]
 }
 
 export interface ReportCalls {

@@ -5,8 +5,6 @@ import { LABELS_MAX } from '../counts.ts'
 import { Lags } from '../lag.ts'
 import type { Surveyed } from '../shared-survey.ts'
 
-export { surveyObjects } from '../../upkeep/object-survey.ts'
-
 /** The pairs of a group and a topic that get a series. */
 const PAIRS_MAX = 10_000
 
