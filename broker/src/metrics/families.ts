@@ -25,7 +25,7 @@ export function familiesOf<S>(table: Table<S>, scraped: S, rewrite?: Rewrite): M
     const name = PREFIX + ending
     const samples = rewrite?.(labels, read(scraped)) ?? read(scraped)
     const values = samples.flatMap(sample => seriesOf(name, labels, sample))
-    return { name, help, type: typeOf(name), values }
+    return { name, help, type: typeOf(name), labelNames: labels, values }
   })
 }
 

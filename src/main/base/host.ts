@@ -19,6 +19,7 @@ export interface MetricFamily {
   readonly name: string
   readonly help: string
   readonly type: string
+  readonly labelNames: readonly string[]
   readonly values: readonly MetricSeries[]
 }
 
@@ -78,7 +79,7 @@ export class OwnerHost implements Host {
       for (const family of reporter.ownMetrics()) {
         const added = family.values.map(one => ({ ...one, labels: { ...one.labels, log } }))
         const values = families.get(family.name)?.values.concat(added) ?? added
-        families.set(family.name, { ...family, values })
+        families.set(family.name, { ...family, labelNames: [...family.labelNames, 'log'], values })
       }
     }
     return [...families.values(), ...ofNode]
