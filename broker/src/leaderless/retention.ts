@@ -17,7 +17,8 @@ import { groupBy } from './collections.ts'
 import { LOGS_AT_ONCE, PAGE_EXTENTS_MAX, type Round } from './round.ts'
 import { type MaintainedLog, type Topic, timeOf } from './runs.ts'
 
-const LOGS_IN_STEP = 256
+/** The reads of more logs in a row would keep appends waiting on this thread. */
+const LOGS_IN_STEP = 32
 /**
  * The store runs the truncations of one turn as one write, which updates each object's row once.
  * Appends wait behind that write, so it has more than LOGS_AT_ONCE logs only within this limit.
