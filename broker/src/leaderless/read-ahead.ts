@@ -3,9 +3,11 @@
  * behind a log's end, each of which begins where the last one has ended.
  *
  * Invariants
- *  1. A replay is ahead by at most twice the bytes that it has had, so a stop wastes little.
- *  2. All replays together are ahead by a quarter of the cache at most, or they would evict the
- *     extents that they are reading. Many replays keep the bucket busy without it.
+ *  1. A replay's window is at most twice the bytes that it has had, so a stop wastes little.
+ *  2. All windows together are at most a quarter of the cache, or replays would evict the extents
+ *     that they are reading. Many replays keep the bucket busy without reading ahead.
+ *  3. An extent beyond its window is read only with another of its object. The partitions of a
+ *     fetch drift apart, and would otherwise need a GET each.
  */
 import { type FetchPlan, type FetchRequest, MetastoreError, type TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
@@ -19,6 +21,8 @@ import { type LogParts, MIB } from './parts.ts'
 const AHEAD_BYTES_MAX = 32 * MIB
 /** Reading ahead begins again when a consumer has had this share of what was read ahead. */
 const REFILL_SHARE = 1 / 4
+/** A plan reaches this many windows far. */
+const REACH = 3
 const IDLE_MS = 10_000
 const REPLAYS_KEPT = 10_000
 
@@ -104,8 +108,9 @@ export class ReadAhead {
   async #read(requests: readonly Request[]): Promise<void> {
     const { store, closing } = this.#parts
     const options = { consistency: 'stale', awaitWrites: false, partial: true } as const
+    const reaching = requests.map(one => ({ ...one, maxBytes: REACH * one.maxBytes }))
     const plans = await withOwnSignal([closing], signal =>
-      store.planFetch(requests, { ...options, signal }),
+      store.planFetch(reaching, { ...options, signal }),
     )
     await inOwnTurn(this.#beginning(requests, plans))
   }
@@ -113,16 +118,18 @@ export class ReadAhead {
   *#beginning(requests: readonly Request[], plans: readonly (FetchPlan | MetastoreError)[]): Walk {
     const { cache, loader } = this.#parts
     const missing: Wanted[] = []
+    const dueObjects = new Set<string>()
     for (const [i, plan] of plans.entries()) {
       if (plan instanceof MetastoreError) continue
       let leftBytes = requests[i].maxBytes
       for (const [depth, extent] of plan.extents.entries()) {
         if (extent.baseOffset >= requests[i].offset) leftBytes -= extent.sizeBytes
-        if (leftBytes < 0) break
-        if (cache.find(extent, 0) === undefined) missing.push(new Wanted(extent, depth))
         yield
+        if (cache.find(extent, 0) !== undefined) continue
+        missing.push(new Wanted(extent, depth))
+        if (leftBytes >= 0) dueObjects.add(extent.objectId)
       }
     }
-    yield* loader.readingAhead(missing)
+    yield* loader.readingAhead(missing.filter(({ extent }) => dueObjects.has(extent.objectId)))
   }
 }
