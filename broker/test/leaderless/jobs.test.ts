@@ -7,11 +7,16 @@ import { test } from 'node:test'
 import type { Extent, ExtentQuery, TopicPartition } from 'waymark'
 import { Dice } from '../../../test/support/dice.ts'
 import { atOnce } from '../../src/base/in-slices.ts'
-import { windowsOf } from '../../src/leaderless/extent-windows.ts'
-import { InFlight } from '../../src/leaderless/in-flight.ts'
-import { bytesOfJob, JOB_BYTES_MAX, type Job, jobsByTime } from '../../src/leaderless/jobs.ts'
-import type { Round } from '../../src/leaderless/round.ts'
-import { type MaintainedLog, runsOf } from '../../src/leaderless/runs.ts'
+import { windowsOf } from '../../src/leaderless/maintain/extent-windows.ts'
+import { InFlight } from '../../src/leaderless/maintain/in-flight.ts'
+import {
+  bytesOfJob,
+  JOB_BYTES_MAX,
+  type Job,
+  jobsByTime,
+} from '../../src/leaderless/maintain/jobs.ts'
+import type { Round } from '../../src/leaderless/maintain/round.ts'
+import { type MaintainedLog, runsOf } from '../../src/leaderless/maintain/runs.ts'
 
 const OBJECTS = 900
 const PERCENTS = [100, 100, 90, 80, 50, 50, 50, 30, 20, 10, 5, 1]

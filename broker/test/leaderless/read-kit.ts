@@ -1,6 +1,6 @@
 /** Objects of a chosen layout, for the tests of a LeaderlessLog's reads. */
 import type { FetchRequest, Metastore, TopicPartition } from 'waymark'
-import { producerOf } from '../../src/leaderless/batch-index.ts'
+import { producerOf } from '../../src/leaderless/produce/batch-index.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
 
 export const MIB: number = 2 ** 20

@@ -1,0 +1,272 @@
+/**
+ * Serves Fetch: plans it in the store, loads the extents, and fills the response.
+ *
+ * Invariants
+ *  1. OFFSET_OUT_OF_RANGE resets a consumer, so only the log's own offsets may cause it.
+ *  2. A slow GET takes neither the time nor the budget of the other partitions. A fetch that has
+ *     nothing else waits for it as for an append, and then makes a new attempt.
+ */
+import { type FetchPlan, type FetchRequest, MetastoreError } from 'waymark'
+import { checkFields, checkNumber, checkObject, clock, show } from 'waymark/internal'
+import { inTurns, type Walk } from '../../base/in-slices.ts'
+import { TURNS } from '../../base/turns.ts'
+import { arrivalOf, PATIENCE_MS } from '../../log/read/piece.ts'
+import { NEW_EXTENTS } from '../../log/read/read-rank.ts'
+import { KAFKA_ERRORS } from '../../protocol/error-names.ts'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import { keyOf } from '../../upkeep/parts.ts'
+import { RecentMap } from '../collections.ts'
+import { withOwnSignal } from '../own-signal.ts'
+import { invalid, isWritable, type LogParts, MIB, routeOf } from '../parts.ts'
+import type { LogFetchOptions, LogFetchResult } from '../types.ts'
+import { type Attempt, Wanted } from './attempt.ts'
+import { inOwnTurn } from './extent-loader.ts'
+import { FetchResponse, type Pack, type Query } from './fetch-response.ts'
+import { LargePlans, type Plans } from './large-plans.ts'
+import { ReadAhead } from './read-ahead.ts'
+
+export { failedFetch, type Pack } from './fetch-response.ts'
+
+/** The limit of planFetch(). */
+const REQUESTS_MAX = 10_000
+/** Kafka's default of `fetch.max.bytes` in a broker. */
+const FETCH_BYTES_MAX = 55 * MIB
+const PLANS_MAX = 8
+const INT32_MAX = 2 ** 31 - 1
+/** A partition counts as followed for this time after a fetch has reached its end. */
+const FOLLOWED_MS = 30_000
+const FOLLOWED_KEPT = 50_000
+/** A log's last extents are new for any consumer, unless they are larger than this. */
+const NEW_EXTENT_BYTES = MIB / 4
+const FIELDS: ReadonlySet<string> = new Set(['maxBytes', 'minBytes', 'waitMs', 'signal'])
+
+type Budgets = Required<Omit<LogFetchOptions, 'signal'>>
+type Asked = readonly Required<FetchRequest>[]
+
+export class Fetcher {
+  readonly #parts: LogParts
+  readonly #ahead: ReadAhead
+  readonly #largePlans = new LargePlans()
+  /** By partition: the end that a fetch has reached last, and when. */
+  readonly #ends = new RecentMap<{ offset: number; atMs: number }>(FOLLOWED_KEPT)
+  readonly #closing = new AbortController()
+
+  constructor(parts: LogParts) {
+    this.#parts = parts
+    this.#ahead = new ReadAhead(parts)
+  }
+
+  /** Ends all fetches. */
+  close(): void {
+    this.#closing.abort(this.#parts.closing.reason)
+  }
+
+  async fetch<R>(
+    requests: readonly FetchRequest[],
+    options: LogFetchOptions,
+    pack: Pack<R>,
+  ): Promise<LogFetchResult<R>[]> {
+    const budgets = checkBudgets(options)
+    const asked = checkRequests(requests)
+    const { signal } = options
+    const response = new FetchResponse(this.#parts, asked.length, budgets.maxBytes, pack)
+    try {
+      const signals = [signal, this.#closing.signal]
+      await withOwnSignal(signals, own => this.#serve(response, asked, budgets, own))
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (error instanceof MetastoreError && error.code === 'INVALID_REQUEST') throw error
+      await inTurns(response.failingRest(error))
+    }
+    return response.results
+  }
+
+  async #serve<R>(
+    response: FetchResponse<R>,
+    asked: Asked,
+    budgets: Budgets,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { cache, loader } = this.#parts
+    // A caller without a wait may take an empty result for the log's end.
+    const endMs = budgets.waitMs === 0 ? Infinity : clock.monotonicMs() + budgets.waitMs
+    const queries = await inOwnTurn(this.#routing(response, asked))
+    let attempt = loader.newAttempt(signal)
+    let previous = attempt
+    try {
+      const first = response.hasError ? withoutWait(budgets.maxBytes) : budgets
+      await this.#fill(response, attempt, queries, first)
+      while (attempt.late.size > 0 && response.isEmpty && clock.monotonicMs() < endMs) {
+        const { late } = attempt
+        // Each attempt renews the reservations, and finds the appends to the other partitions.
+        await arrivalOf('any', late, Math.min(endMs, clock.monotonicMs() + PATIENCE_MS), signal)
+        signal.throwIfAborted()
+        previous = attempt
+        attempt = loader.newAttempt(signal, late)
+        await this.#fill(response, attempt, queries, withoutWait(budgets.maxBytes))
+      }
+    } finally {
+      if (signal.aborted) {
+        for (const piece of [...previous.reserved, ...attempt.reserved]) cache.cancel(piece)
+      }
+    }
+    if (response.steps.length > 0) await inTurns(this.#ahead.following(response.steps))
+  }
+
+  *#routing<R>(response: FetchResponse<R>, asked: Asked): Walk<Query[]> {
+    const queries: Query[] = []
+    for (const [index, { topicPartition, offset, maxBytes }] of asked.entries()) {
+      try {
+        const route = routeOf(this.#parts.store, topicPartition)
+        if (offset < 0 || offset > Number.MAX_SAFE_INTEGER) {
+          throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, `no log has the offset ${offset}`)
+        }
+        queries.push({ topicPartition: route, offset, maxBytes, index })
+      } catch (error) {
+        response.fail(index, error)
+      }
+      yield
+    }
+    return queries
+  }
+
+  /** A plan spends the budget on whole extents, of which a result may take little or nothing. */
+  async #fill<R>(
+    response: FetchResponse<R>,
+    attempt: Attempt,
+    queries: readonly Query[],
+    budgets: Budgets,
+  ): Promise<void> {
+    let unplanned = await this.#plan(response, attempt, queries, budgets)
+    for (let plans = 2; plans <= PLANS_MAX && unplanned.length > 0; plans++) {
+      const isStalled = attempt.late.size > 0
+      if (response.isFull || (attempt.isAtLimit && !isStalled)) return
+      // Stalled partitions may have taken the budget of each plan, so the last one reaches all.
+      const reachesAll = isStalled && plans === PLANS_MAX
+      const rest = withoutWait(reachesAll ? Number.MAX_SAFE_INTEGER : response.leftBytes)
+      const requests = reachesAll ? unplanned.map(one => ({ ...one, maxBytes: 1 })) : unplanned
+      unplanned = await this.#plan(response, attempt, unplanned, rest, requests)
+    }
+  }
+
+  /** Serves one plan. @returns the queries with records for which it had no budget left */
+  async #plan<R>(
+    response: FetchResponse<R>,
+    attempt: Attempt,
+    queries: readonly Query[],
+    budgets: Budgets,
+    requests: readonly FetchRequest[] = queries,
+  ): Promise<Query[]> {
+    const { store, loader } = this.#parts
+    const options = { ...budgets, awaitWrites: false, partial: true, signal: attempt.signal }
+    const plan = (isAgain: boolean): Plans | Promise<Plans> =>
+      TURNS.run(() => store.planFetch(requests, isAgain ? { ...options, waitMs: 0 } : options))
+    const serve = async (plans: Plans): Promise<Wanted[][]> => {
+      const wanted = await inOwnTurn(this.#wanting(queries, plans))
+      await loader.load(attempt, wanted, this.#filling(response, queries, plans, wanted))
+      return wanted
+    }
+    const wanted = await this.#largePlans.run(plan, serve, attempt.signal)
+    return queries.filter(({ offset, maxBytes, index }, i) => {
+      const { errorCode, nextOffset } = response.results[index]
+      return errorCode === 0 && wanted[i].length === 0 && offset < nextOffset && maxBytes > 0
+    })
+  }
+
+  *#wanting(queries: readonly Query[], plans: Plans): Walk<Wanted[][]> {
+    const nowMs = clock.monotonicMs()
+    const wanted: Wanted[][] = []
+    for (const [i, plan] of plans.entries()) {
+      if (plan instanceof MetastoreError) wanted.push([])
+      else {
+        const isNew = this.#follows(queries[i], plan, nowMs)
+        wanted.push(
+          plan.extents.map((extent, n) => new Wanted(extent, n + i / plans.length, isNew)),
+        )
+      }
+      yield 1 + wanted[i].length
+    }
+    return wanted
+  }
+
+  /** Notes how far a plan gets. @returns whether its consumer keeps up with the log */
+  #follows({ topicPartition, offset }: Query, plan: FetchPlan, nowMs: number): boolean {
+    const { extents, nextOffset } = plan
+    const key = keyOf(topicPartition)
+    const end = this.#ends.get(key)
+    if ((extents.at(-1)?.lastOffset ?? offset - 1) + 1 === nextOffset) {
+      this.#ends.set(key, { offset: nextOffset, atMs: nowMs })
+      const isSmall = extents.every(({ sizeBytes }) => sizeBytes <= NEW_EXTENT_BYTES)
+      if (isSmall && extents.length <= NEW_EXTENTS) return true
+    }
+    return end !== undefined && offset >= end.offset && nowMs - end.atMs < FOLLOWED_MS
+  }
+
+  /** Spends the budgets in the order of the requests. */
+  *#filling<R>(
+    response: FetchResponse<R>,
+    queries: readonly Query[],
+    plans: Plans,
+    wanted: readonly Wanted[][],
+  ): Walk {
+    for (const [i, query] of queries.entries()) {
+      const plan = plans[i]
+      if (plan instanceof MetastoreError) this.#refuse(response, query, plan)
+      else yield* response.adding(query, plan, wanted[i])
+      yield
+    }
+  }
+
+  #refuse<R>(response: FetchResponse<R>, { offset, index }: Query, error: MetastoreError): void {
+    if (error.code !== 'OUT_OF_RANGE') {
+      response.fail(index, error)
+      return
+    }
+    const { startOffset, nextOffset } = error.details as Omit<FetchPlan, 'extents'>
+    // A replica may lag. A log's start never falls, so it is right about an offset below that.
+    const isCertain = offset < startOffset || isWritable(this.#parts.store)
+    const errorCode = isCertain ? ERROR.OFFSET_OUT_OF_RANGE : KAFKA_ERRORS.OFFSET_NOT_AVAILABLE
+    response.fail(index, error, { errorCode, startOffset, nextOffset })
+  }
+}
+
+function withoutWait(maxBytes: number): Budgets {
+  return { maxBytes, minBytes: 0, waitMs: 0 }
+}
+
+/** Copies the requests, because their caller may change them while the fetch waits for its turn. */
+function checkRequests(requests: readonly FetchRequest[]): Asked {
+  if (requests.length > REQUESTS_MAX) {
+    throw invalid(`requests must have at most ${REQUESTS_MAX} entries, not ${requests.length}`)
+  }
+  return Array.from(requests, request => {
+    checkObject(request, 'a request')
+    const { topicPartition: given, offset } = request
+    if (!Number.isInteger(offset)) checkNumber(offset, 'offset')
+    const maxBytes = clamped(request.maxBytes ?? FETCH_BYTES_MAX, 'maxBytes', FETCH_BYTES_MAX)
+    const topicPartition = given && { topicId: given.topicId, partition: given.partition }
+    return { topicPartition, offset, maxBytes }
+  })
+}
+
+/** @throws INVALID_REQUEST */
+export function checkSignal(signal: AbortSignal | undefined): void {
+  if (signal === undefined || typeof signal?.throwIfAborted === 'function') return
+  throw invalid(`signal must be an AbortSignal, not ${show(signal)}`)
+}
+
+function checkBudgets(options: LogFetchOptions): Budgets {
+  checkFields(options, 'options', FIELDS)
+  checkSignal(options.signal)
+  const maxBytes = clamped(options.maxBytes ?? FETCH_BYTES_MAX, 'maxBytes', FETCH_BYTES_MAX)
+  return {
+    maxBytes,
+    minBytes: clamped(options.minBytes ?? 1, 'minBytes', Math.max(1, maxBytes)),
+    waitMs: clamped(options.waitMs ?? 0, 'waitMs', INT32_MAX),
+  }
+}
+
+/** A client may send any integer. @throws INVALID_REQUEST for anything else */
+function clamped(value: number, name: string, most: number): number {
+  return Number.isInteger(value) ? Math.max(0, Math.min(value, most)) : checkNumber(value, name)
+}

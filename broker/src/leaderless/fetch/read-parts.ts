@@ -1,0 +1,41 @@
+/** The parts through which a LeaderlessLog reads the bucket. */
+import type { ReadReplica } from 'waymark'
+import { PieceCache } from '../../log/read/piece-cache.ts'
+import { ReadRoom } from '../../log/read/read-room.ts'
+import type { BufferPool } from '../../memory/buffer-pool.ts'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import type { Observer } from '../observer.ts'
+import { ExtentLoader } from './extent-loader.ts'
+
+/** GETs have as much memory as the cache, and at least this much. */
+const ROOM_BYTES_MIN = 32 * 1024 * 1024
+/** The last eighth is for the pieces that exceed these two shares. */
+const NEW_SHARE = 2 / 8
+const BACKLOG_SHARE = 5 / 8
+const FETCH_SHARE = 2 / 8
+
+export interface ReadParts {
+  readonly cache: PieceCache
+  readonly loader: ExtentLoader
+}
+
+interface ReadSetup {
+  readonly store: Pick<ReadReplica, 'objects'>
+  readonly options: { readonly cacheBytesMax: number }
+  readonly observer: Observer
+  readonly closing: AbortSignal
+}
+
+/** The parts close themselves when `closing` is aborted. */
+export function newReadParts(setup: ReadSetup, buffers: BufferPool): ReadParts {
+  const { store, options, observer, closing } = setup
+  const { counts } = observer
+  const roomBytes = Math.max(ROOM_BYTES_MIN, options.cacheBytesMax)
+  const room = new ReadRoom(roomBytes * NEW_SHARE, roomBytes * BACKLOG_SHARE)
+  counts.memory.set('new_records', room.newRecords).set('backlogs', room.backlogs)
+  const cache = new PieceCache(store, options.cacheBytesMax, buffers, counts, room)
+  closing.addEventListener('abort', () =>
+    cache.close(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the log is closed')),
+  )
+  return { cache, loader: new ExtentLoader(cache, observer, roomBytes * FETCH_SHARE) }
+}

@@ -1,0 +1,117 @@
+/**
+ * The rewrites of maintain() in one shard, during one term of its leader. They drop deleted batches
+ * from the logs' first extents, merge small extents, and move extents out of wasteful objects.
+ */
+import type { Extent } from 'waymark'
+import { mapConcurrent } from 'waymark/internal'
+import { inTurns } from '../../base/in-slices.ts'
+import { windowsOf } from './extent-windows.ts'
+import { jobsByTime } from './jobs.ts'
+import { homeOf, readMark, writeMark } from './marks.ts'
+import { Merges } from './merges.ts'
+import { type Growth, isOutdated, SAMPLE_SIZE, type Survey } from './object-survey.ts'
+import { MARKED_ROWS_MIN, type Progress, ShardProgress } from './progress.ts'
+import { Rewriter } from './rewriter.ts'
+import { LOGS_AT_ONCE, type Round } from './round.ts'
+import { type MaintainedLog, type Run, runsOf } from './runs.ts'
+import type { SparseObjects } from './sparse-objects.ts'
+
+export class ShardRewrites {
+  readonly term: number | undefined
+  readonly #shard: number
+  readonly #progress = new ShardProgress()
+  /** Without one, the next round scans the objects. */
+  #survey: Survey | undefined
+  #hasReadSurvey = false
+
+  constructor(shard: number, term: number | undefined) {
+    this.#shard = shard
+    this.term = term
+  }
+
+  async merge(round: Round, logs: readonly MaintainedLog[]): Promise<void> {
+    const progress = await this.#progress.load(round, logs)
+    await this.#trim(round, progress)
+    await this.#noteGrowth(round, await new Merges(round, this.#shard, progress).run())
+    await this.#progress.save(round, progress)
+  }
+
+  async repack(round: Round, logs: readonly MaintainedLog[], sparse: SparseObjects): Promise<void> {
+    if (this.#survey !== undefined && !(await isOutdated(round, this.#survey))) return
+    this.#survey = undefined
+    let scan = await sparse.scan(this.#shard)
+    if (scan.due.size > 0) {
+      const { writtenObjects } = round.report
+      await this.#empty(round, logs, scan.due)
+      if (logs.some(log => log.hasFailed || log.outageCount > 0)) return
+      if (round.report.writtenObjects > writtenObjects) {
+        scan = await sparse.scan(this.#shard)
+        // The next round finds out whether the rest can be moved too.
+        if (scan.due.size > 0) return
+      }
+    }
+    // A scan of a few objects costs no more than the sample.
+    if (scan.survey === undefined || scan.survey.objectCount <= SAMPLE_SIZE) return
+    this.#survey = scan.survey
+    await writeMark(round, homeOf(round.parts.store, this.#shard), 'objects', scan.survey)
+  }
+
+  async #noteGrowth(round: Round, { sizeBytes, objectCount }: Growth): Promise<void> {
+    const home = homeOf(round.parts.store, this.#shard)
+    if (!this.#hasReadSurvey) this.#survey = await readMark<Survey>(round, home, 'objects')
+    this.#hasReadSurvey = true
+    if (this.#survey === undefined || objectCount === 0) return
+    this.#survey.growth.sizeBytes += sizeBytes
+    this.#survey.growth.objectCount += objectCount
+    await writeMark(round, home, 'objects', this.#survey)
+  }
+
+  /** The store keeps the whole extent in which a log was truncated, and counts it as used. */
+  async #trim(round: Round, all: ReadonlyMap<MaintainedLog, Progress>): Promise<void> {
+    const firstOf = ({ route, startOffset }: MaintainedLog): Promise<Extent | undefined> =>
+      round.attempt('merge', this.#shard, () =>
+        round.parts.store.findByOffset(route, startOffset, round.reading),
+      )
+    const cut = [...all].filter(([log]) => mayBeginInExtent(log))
+    const found = await mapConcurrent(
+      cut,
+      LOGS_AT_ONCE,
+      async ([log, { mark }]): Promise<Run[]> => {
+        const first = await firstOf(log)
+        const [startOffset, baseOffset] = mark.trimmed
+        const cleanFrom = startOffset === log.startOffset ? baseOffset : log.startOffset
+        const isDue = first !== undefined && first.sizeBytes > 0 && first.baseOffset < cleanFrom
+        return isDue ? [{ log, extents: [first] }] : []
+      },
+    )
+    const rewriter = new Rewriter(round, this.#shard, 'merge')
+    const runs = await rewriter.rewritable(found.flat())
+    await rewriter.run(await inTurns(jobsByTime(runs)))
+    await mapConcurrent(runs, LOGS_AT_ONCE, async ({ log }) => {
+      const first = log.hasFailed || log.unread !== undefined ? undefined : await firstOf(log)
+      if (first === undefined) return
+      const progress = all.get(log) as Progress
+      progress.mark.trimmed = [log.startOffset, first.baseOffset]
+      progress.unmarkedRows += MARKED_ROWS_MIN
+    })
+  }
+
+  /** Objects have no footer, so finding their extents takes a walk through all logs. */
+  async #empty(
+    round: Round,
+    logs: readonly MaintainedLog[],
+    ids: ReadonlySet<string>,
+  ): Promise<void> {
+    const rewriter = new Rewriter(round, this.#shard, 'repack')
+    const starts = new Map(logs.map(log => [log, log.startOffset]))
+    const wants = ({ objectId }: Extent): boolean => ids.has(objectId)
+    for await (const window of windowsOf(round, { rule: 'repack', starts, wants })) {
+      const runs = [...window].flatMap(([log, extents]) => runsOf(log, extents))
+      await rewriter.run(await inTurns(jobsByTime(await rewriter.rewritable(runs))))
+    }
+  }
+}
+
+function mayBeginInExtent({ startOffset, nextOffset, firstOffset = 0 }: MaintainedLog): boolean {
+  return firstOffset < startOffset && startOffset < nextOffset
+}

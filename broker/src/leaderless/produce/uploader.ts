@@ -1,0 +1,173 @@
+/**
+ * Gathers valid batches into objects, and uploads them. An interval has one object if the store
+ * shares objects, and otherwise one for each shard. An object is its batches in the order of their
+ * shards and partitions, so that maintenance reads a shard's part with one GET. It has no footer.
+ *
+ * Invariants
+ *  1. A shard's batches take their place among its commits when they are sealed.
+ *  2. A shared id may wait for any shard. If it is late, each shard gets an object of its own.
+ *  3. An object is in the cache before it is committed, and only the cache holds it from then on.
+ */
+import { type AppendBatch, roomOf } from 'waymark'
+import { clock, copyBytes, networkLimitMs, type Timer } from 'waymark/internal'
+import { release } from '../../memory/buffer-pool.ts'
+import { ERROR, type KafkaError } from '../../protocol/errors.ts'
+import { RecordBatch } from '../../protocol/record-batch.ts'
+import { inLayoutOrder } from '../../upkeep/parts.ts'
+import { bytesOf } from '../maintain/runs.ts'
+import { asKafkaError, type LogParts, WRITE_ROOM, type WritableStore } from '../parts.ts'
+import type { Committer, Pending, Uploaded } from './committer.ts'
+import { OpenUploads } from './open-uploads.ts'
+import { producerOf } from './sequences.ts'
+
+const BATCHES_MAX = Math.floor((WRITE_ROOM - roomOf({ objects: 1 })) / roomOf({ batches: 1 }))
+/** Healthy shards refill an empty stock of shared ids in less time. */
+const SHARED_ID_WAIT_MS = 250
+const NO_BATCH = new RecordBatch(Buffer.alloc(0))
+
+export interface Entry extends Pending {
+  /** The entry holds these bytes (buffer-pool.ts) until they are copied into its object. */
+  batch: RecordBatch
+  sizeBytes: number
+}
+
+/** One shard's batches of an object. */
+interface Section {
+  readonly entries: Entry[]
+  sizeBytes: number
+}
+
+type Upload = Promise<Uploaded | KafkaError>
+
+export class Uploader {
+  readonly #parts: LogParts<WritableStore>
+  readonly #committer: Committer
+  readonly #uploads: OpenUploads
+  /** The open section of each shard. One timer seals them all, so a request waits one interval. */
+  readonly #open = new Map<number, Section>()
+  #openBytes = 0
+  /** It changes only between intervals, because separate sections may exceed one object. */
+  #isSharing = false
+  /** While shared ids are late, an object takes one only from the stock. */
+  #areIdsLate = false
+  #timer: Timer | undefined
+
+  constructor(parts: LogParts<WritableStore>, committer: Committer) {
+    this.#parts = parts
+    this.#committer = committer
+    this.#uploads = new OpenUploads(parts)
+  }
+
+  add(entry: Entry): void {
+    const { store, options } = this.#parts
+    const { shard } = entry.route
+    if (this.#open.size === 0) this.#isSharing = store.sharesObjects
+    const section = this.#open.get(shard) ?? { entries: [], sizeBytes: 0 }
+    if (section.entries.push(entry) === 1) this.#open.set(shard, section)
+    section.sizeBytes += entry.sizeBytes
+    this.#openBytes += entry.sizeBytes
+    const objectBytes = this.#isSharing ? this.#openBytes : section.sizeBytes
+    if (objectBytes < options.objectBytesMax && section.entries.length < BATCHES_MAX) {
+      this.#timer ??= clock.setTimeout(() => this.sealAll(), options.uploadIntervalMs)
+    } else if (this.#isSharing) this.sealAll()
+    else this.#seal([section])
+  }
+
+  sealAll(): void {
+    this.#seal([...this.#open].sort(([a], [b]) => a - b).map(([, section]) => section))
+  }
+
+  #seal(sections: readonly Section[]): void {
+    for (const { entries, sizeBytes } of sections) {
+      entries.sort((a, b) => inLayoutOrder(a.route, b.route))
+      this.#open.delete(entries[0].route.shard)
+      this.#openBytes -= sizeBytes
+    }
+    if (this.#open.size === 0) {
+      clock.clear(this.#timer)
+      this.#timer = undefined
+    }
+    const uploads = this.#beginUploads(sections)
+    for (const [i, { entries }] of sections.entries()) {
+      void this.#committer.commit(
+        entries,
+        uploads.then(each => each[i]),
+      )
+    }
+  }
+
+  /** @returns the upload of each section */
+  async #beginUploads(sections: readonly Section[]): Promise<Upload[]> {
+    const { store } = this.#parts
+    // An ordinary id needs no other shard, neither now nor for its garbage collection.
+    const id = this.#isSharing && sections.length > 1 ? await this.#sharedId(sections) : undefined
+    if (id !== undefined) return this.#upload(sections, id)
+    return sections.flatMap(one => this.#upload([one], store.newObjectId(one.entries[0].route)))
+  }
+
+  async #sharedId(sections: readonly Section[]): Promise<string | undefined> {
+    const routes = sections.map(({ entries }) => entries[0].route)
+    const timeoutMs = this.#areIdsLate ? 1 : networkLimitMs(SHARED_ID_WAIT_MS, this.#parts.store)
+    const taking = this.#parts.store.newSharedObjectId(routes, { timeoutMs })
+    const id = await taking.catch(() => undefined)
+    this.#areIdsLate = id === undefined
+    return id
+  }
+
+  /** Uploads one object. @returns its outcome for each section */
+  #upload(sections: readonly Section[], id: string | Promise<string>): Upload[] {
+    const sizeBytes = bytesOf(sections)
+    const body = this.#parts.cache.buffers.lease(sizeBytes)
+    const moved = moveBatches(sections, body)
+    const putting = this.#put(id, body)
+    return moved.map(batches =>
+      putting.then(
+        objectId => ({ objectId, sizeBytes, batches }),
+        error => asKafkaError(error, ERROR.KAFKA_STORAGE_ERROR),
+      ),
+    )
+  }
+
+  async #put(id: string | Promise<string>, body: Buffer): Promise<string> {
+    const { cache, observer } = this.#parts
+    try {
+      const objectId = await id
+      await this.#uploads.put(objectId, body)
+      cache.keep(objectId, body)
+      return objectId
+    } catch (error) {
+      observer.onFailure('upload', error)
+      throw error
+    } finally {
+      release(body)
+    }
+  }
+}
+
+/** Moves the entries' bytes into their object. @returns the batches of each section */
+function moveBatches(sections: readonly Section[], body: Buffer): AppendBatch[][] {
+  let position = 0
+  return sections.map(({ entries }) =>
+    entries.map(entry => {
+      const moved = appendBatchOf(entry, position)
+      copyBytes(entry.batch.bytes, body, position)
+      release(entry.batch.bytes)
+      entry.batch = NO_BATCH
+      position += entry.sizeBytes
+      return moved
+    }),
+  )
+}
+
+function appendBatchOf({ route, batch, sizeBytes }: Entry, position: number): AppendBatch {
+  // Retention counts a batch without a time from now. In an extent, 0 stands for an unknown time.
+  const time = batch.maxTimestamp < 0 ? clock.wallMs() : batch.maxTimestamp
+  return {
+    topicPartition: route,
+    recordCount: batch.recordCount,
+    position,
+    sizeBytes,
+    maxTimestamp: Math.max(1, Math.min(time, Number.MAX_SAFE_INTEGER)),
+    producer: batch.producerId < 0 ? undefined : producerOf(batch),
+  }
+}
