@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metastore } from 'waymark'
+import { clock } from 'waymark/internal'
 import { LeaderlessLog } from 'waymark/leaderless'
 import { Monitoring } from '../../../test/support/prometheus-queries.ts'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
@@ -80,6 +81,18 @@ test('the alerts find their series, and that of the memory is full when batches 
     served.map(({ alert }) => alert.replace('WaymarkBroker', '')).join(' '),
     'RequestsFail WritesSlow WritesAbandoned UpkeepBehind UpkeepFails BucketWasted MemoryFull',
   )
+})
+
+test("the backlog's age rises while maintenance is paused, and a round resets it", async t => {
+  await using kit = await openKit()
+  await using log = kit.newLog()
+  const ages = async () => (await Scrape.of(kit.store)).by('rule', 'upkeep_wait_seconds')
+  const { monotonicMs } = clock
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + 660_000)
+  const { retention, merge } = await ages()
+  assert.ok(retention >= 600 && merge >= 600)
+  await log.maintain([])
+  assert.deepEqual(new Set(Object.values(await ages())), new Set([0]))
 })
 
 test("a log on an attached store reports beside the owner's, until it detaches", async () => {
