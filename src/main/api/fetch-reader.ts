@@ -105,7 +105,9 @@ class Gatherer {
     const gathering: Gathering = { parts: [], queryCount: 0 }
     this.#unsent = gathering
     void this.#engine.steps.run(async () => {
-      if (this.#inFlight) await waitUntil(clock.monotonicMs() + GATHER_MS, this.#inFlight)
+      if (this.#inFlight !== undefined) {
+        await waitUntil(clock.monotonicMs() + GATHER_MS, this.#inFlight)
+      }
       await nextTurn()
       if (this.#unsent === gathering) this.#send(gathering)
     })
