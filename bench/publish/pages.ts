@@ -1,6 +1,7 @@
 /** Writes the figures into the pages, each block between the markers that have its name. */
 import { APPEND_BLOCKS } from './append-blocks.ts'
 import { BROKER_BLOCKS } from './broker-blocks.ts'
+import { FLEET_BLOCKS } from './fleet-blocks.ts'
 import { LEADERLESS_BLOCKS } from './leaderless-blocks.ts'
 import type { Blocks } from './markdown.ts'
 import { NETWORK_BLOCKS } from './network-blocks.ts'
@@ -12,6 +13,7 @@ const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
 
 export const BLOCKS: Blocks = {
   ...APPEND_BLOCKS,
+  ...FLEET_BLOCKS,
   ...LEADERLESS_BLOCKS,
   ...STORE_BLOCKS,
   ...BROKER_BLOCKS,

@@ -1,6 +1,7 @@
 /** The store's figures in the manual. */
 import { countText } from '../../src/main/base/units.ts'
 import { POSTGRES } from '../append/postgres.ts'
+import { SETUP_CALLS, SETUPS } from '../append/setups.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
@@ -50,40 +51,36 @@ function lookupsBySize({ scale }: AllResults, workload: string): string {
 
 /** The README's table. Each of its numbers is also in one of the others. */
 function headlines(results: AllResults): string {
-  const { append, scale } = results
-  const besidePostgres = (name: string, workload: string, variant: string): string[] => [
-    `CPU time of ${name}, 64 callers`,
-    rough(cpuUs(append.of(workload, variant)), 'µs'),
-    `${POSTGRES}: ${rough(cpuUs(append.of(workload, variant, POSTGRES)), 'µs')}`,
-  ]
+  const { fleet, scale } = results
+  const besidePostgres = (name: string, call: string): string[][] => {
+    const time = (setup: string, store?: string): string =>
+      rough(cpuUs(fleet.of('setups', `${call}, ${setup}`, store)), 'µs')
+    const peer = `${POSTGRES}: ${time('*', POSTGRES)}`
+    return [
+      [name, time(SETUPS.single), peer],
+      ['the same from a stateless node, with three members', time(SETUPS.stateless), peer],
+    ]
+  }
   const lookup = (millions: number, extents: string): string[] => [
-    `CPU time of a random synchronous lookup among ${extents} extents`,
+    `a random synchronous lookup among ${extents} extents`,
     rough(cpuUs(scale.of('uniform', sized(millions, LOOKUPS.sync))), 'µs'),
     `lmdb: ${rough(cpuUs(scale.of('uniform', sized(millions), LMDB)), 'µs')}`,
   ]
   const bytes = (store?: string): string =>
-    rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES))
+    rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES), 'bytes')
   return table(
-    ['on one node', 'Waymark', 'peer'],
+    ['CPU time, on one node with eight shards', 'Waymark', 'peer'],
     [
-      besidePostgres(
-        'a durable append of 50 batches with producers',
-        'append',
-        '50 batches with producers',
-      ),
-      besidePostgres(
-        'a fetch of the newest extents of ten partitions',
-        'fetch',
-        'the newest extents',
-      ),
+      ...besidePostgres('a durable append of 50 batches', SETUP_CALLS.append),
+      ...besidePostgres('a fetch of ten partitions', SETUP_CALLS.fetch),
       lookup(0.3, '0.3 million'),
       lookup(30, '30 million'),
       [
-        'durable commits of ten extents per second, 256 callers',
-        rough(commitsOf(results, 256, WAYMARK).median),
-        `RocksDB: ${rough(commitsOf(results, 256, ROCKSDB).median)}`,
+        'a durable commit, in a burst',
+        rough(cpuUs(commitsOf(results, 256, WAYMARK)), 'µs'),
+        `RocksDB: ${rough(cpuUs(commitsOf(results, 256, ROCKSDB)), 'µs')}`,
       ],
-      ['bytes for an extent among 30 million', bytes(), `RocksDB: ${bytes(ROCKSDB)}`],
+      ['disk space for an extent', bytes(), `uncompressed RocksDB: ${bytes(ROCKSDB)}`],
     ],
   )
 }
