@@ -15,6 +15,7 @@ export function measuredModule<T>(name: string): Promise<T> {
 
 const api = await measuredModule<typeof Api>('index')
 const keys = await measuredModule<typeof Keys>('codec/keys')
+const uuid = await measuredModule<typeof Uuid>('codec/uuid')
 
 export const Metastore: typeof Api.Metastore = api.Metastore
 export type Metastore = Api.Metastore
@@ -25,4 +26,5 @@ export type ExtentColumns = Api.ExtentColumns
 export const getU32be: typeof Keys.getU32be = keys.getU32be
 export const putU32be: typeof Keys.putU32be = keys.putU32be
 export const putU64be: typeof Keys.putU64be = keys.putU64be
-export const UUID_BYTES: number = (await measuredModule<typeof Uuid>('codec/uuid')).UUID_BYTES
+export const UUID_BYTES: number = uuid.UUID_BYTES
+export const formatUuid: typeof Uuid.formatUuid = uuid.formatUuid

@@ -2,8 +2,8 @@
  * Extents as rows of a peer, with the fields and about the size of Waymark's rows. A key is the
  * topic, the partition and the last offset, so the first row at or after an offset is its extent.
  */
-import { formatUuid } from '../../src/codec/uuid.ts'
 import type { ExtentLocation } from '../../src/index.ts'
+import { formatUuid } from '../harness/measured-store.ts'
 import type { Row } from '../store/support/rows.ts'
 import {
   baseOffsetOf,
