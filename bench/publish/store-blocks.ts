@@ -58,7 +58,7 @@ function headlines(results: AllResults): string {
     const peer = `${POSTGRES}: ${time('*', POSTGRES)}`
     return [
       [name, time(SETUPS.single), peer],
-      ['the same from a stateless node, with three members', time(SETUPS.stateless), peer],
+      ['the same from a stateless node', time(SETUPS.stateless), peer],
     ]
   }
   const lookup = (millions: number, extents: string): string[] => [
