@@ -32,7 +32,7 @@ export function batchAt({ partition }: TopicPartition, offset: number): Buffer {
   return batch
 }
 
-/** What readAll() returns for the batches below an offset. */
+/** The result of readAll() for the batches below an offset. */
 export function wordsBelow({ partition }: TopicPartition, length: number): string {
   return Array.from({ length }, (_, offset) => `${offset}:${partition}-${offset}`).join(' ')
 }

@@ -1,4 +1,4 @@
-/** What a loaded or split cluster checks at each start, and before it retires its source. */
+/** The checks of a loaded or split cluster at each start, and before it retires its source. */
 import { checkpointNameOf, checkpointPrefix, clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'

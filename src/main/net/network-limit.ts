@@ -5,7 +5,7 @@ export const USUAL_TIMEOUT_MS = 1000
 /** The manual advises an election timeout of this many round trips. */
 const ADVISED_ROUND_TRIPS = 10
 
-/** What a thread knows of its node's network. */
+/** The times of a node's network, as one thread knows them. */
 export interface NetworkTimes {
   readonly electionTimeoutMs: number
   /** See RoundTrips.longestMs. It is 0 without a cluster. */

@@ -10,7 +10,7 @@ import { type IdRange, IdRanges } from './id-ranges.ts'
 const GROUPS_MAX = 32
 const GROUP_RANGES = 256
 
-/** What a round may collect. */
+/** The limits up to which a round may collect objects. */
 export interface Horizon {
   /** An object is garbage if its row at this sequence says so. */
   readonly objectsUpTo: number

@@ -29,7 +29,7 @@ const STEP_COST_MAX = STEP_ROWS_MAX * (1 + COST.object)
 interface Log {
   readonly key: Uint8Array
   readonly tp: Uint8Array
-  /** That of the partition's stored row. */
+  /** The sequence of the partition's stored row. */
   readonly sequence: number
   row: PartitionRow
 }

@@ -1,6 +1,6 @@
 /**
  * Goal: a compaction that has waited for its slot takes the tables that were flushed meanwhile.
- * One that a busy shard puts off runs when the shard is idle.
+ * A compaction that a busy shard puts off runs when the shard is idle.
  * Method: a compactor over a manifest that the test changes, while the test holds the only slot.
  */
 import assert from 'node:assert/strict'

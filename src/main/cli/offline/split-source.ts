@@ -21,7 +21,7 @@ import type { DumpHeader } from './dump-format.ts'
 export interface SplitSource {
   /** The source of the children of each dumped shard. */
   readonly sources: readonly ShardSource[]
-  /** What the split may lose, and what to do about it. */
+  /** Names the writes that the split may lose, and the operator's next step. */
   readonly warning: string | undefined
 }
 
