@@ -30,7 +30,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   leaderless: {
     subject: 'LeaderlessLog, its example, or the rules of append()',
-    installs: [...CLIENTS, 'ceph'],
+    installs: [...CLIENTS, 'ceph', 'buckets'],
     tests: /^(broker\/test\/(releases\/)?leaderless|test\/programs\/examples\/leaderless)/,
   },
   storage: {

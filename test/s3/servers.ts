@@ -49,7 +49,10 @@ export function without(name: ServerName): string | false {
   return skipFor(isInstalled ? undefined : `${name} is not installed (test/s3/install.sh ${name})`)
 }
 
-export async function startServer(name: ServerName): Promise<BucketServer> {
+export async function startServer(
+  name: ServerName,
+  lifeMsMax: number = LIFE_MS_MAX,
+): Promise<BucketServer> {
   if (name === 'ceph') return await withBucket(name, serverEndpoint(), async () => {})
   const directory = await temporaryDirectory()
   const port = await basePort()
@@ -58,7 +61,7 @@ export async function startServer(name: ServerName): Promise<BucketServer> {
   const child = spawn(command[0], command.slice(1), {
     cwd: directory,
     env: { PATH: process.env.PATH, HOME: directory, ...env },
-    timeout: LIFE_MS_MAX,
+    timeout: lifeMsMax,
     killSignal: 'SIGKILL',
   })
   const ended = once(child, 'close')

@@ -17,6 +17,9 @@ RATES = {
     (name, partition): rate
     for name, topic in SETUP['topics'].items() for partition, rate in enumerate(topic['rates'])
 }
+# Limits a partition's unacknowledged records. With full queues, the producers would take over half
+# of the CPU time, and starve the last partitions.
+WINDOW_SECONDS = 5
 NOISE_STARTS = 65_521
 NOISE = random.Random(1).randbytes(NOISE_STARTS + SETUP['valueBytes'])
 next_offsets = dict.fromkeys(RATES, 0)
@@ -67,20 +70,28 @@ def on_delivery(log, n, error, record):
 
 
 def produce():
-    config = {'enable.idempotence': True, 'linger.ms': 100, 'message.timeout.ms': 600_000}
-    producers = [Producer({**config_of(broker), **config}) for broker in SETUP['brokers']]
+    config = {
+        'enable.idempotence': True, 'linger.ms': 100, 'message.timeout.ms': 600_000,
+        'queue.buffering.max.messages': 10_000_000,
+    }
+    # An idempotent producer has five requests in flight, each for one partition. If busy and quiet
+    # partitions shared one, that would limit the rate while cores are idle.
+    brokers = SETUP['brokers']
+    by_rate = {
+        rate: [Producer({**config_of(broker), **config}) for broker in brokers]
+        for rate in set(RATES.values())
+    }
+    producers = [producer for own in by_rate.values() for producer in own]
     sent = dict.fromkeys(RATES, 0)
     while is_stdin_open(0.05):
         seconds = time.time() - SETUP['startMs'] / 1000
         for log, rate in RATES.items():
             topic, partition = log
-            for n in range(sent[log], int(seconds * rate)):
-                try:
-                    producers[partition % len(producers)].produce(
-                        topic, value_of(log, n), partition=partition,
-                        timestamp=timestamp_of(log, n), on_delivery=partial(on_delivery, log, n))
-                except BufferError:
-                    break
+            window_end = next_offsets[log] + int(WINDOW_SECONDS * rate) + 1
+            for n in range(sent[log], min(int(seconds * rate), window_end)):
+                by_rate[rate][partition % len(brokers)].produce(
+                    topic, value_of(log, n), partition=partition,
+                    timestamp=timestamp_of(log, n), on_delivery=partial(on_delivery, log, n))
                 sent[log] += 1
         for producer in producers:
             producer.poll(0)

@@ -1,8 +1,7 @@
 /** Takes the soak's samples from the brokers' metrics, from the bucket and from the system. */
 import { cpus } from 'node:os'
-import type { FaultProxy } from '../../../../test/s3/fault-proxy.ts'
 import { megabytes, type Sample, sampleText, type Trend, trendsOf } from '../../soak/samples.ts'
-import { listObjects } from './bucket.ts'
+import type { Bucket } from './bucket.ts'
 import { BROKERS, type BrokerState, type Cluster } from './cluster.ts'
 import { type Load, totalOf } from './load.ts'
 import { BYTES_A_SECOND, VALUE_BYTES } from './plan.ts'
@@ -35,15 +34,15 @@ export class Monitor {
   }
 
   /** Rejects when the processes end. */
-  async run(processes: Processes, proxy: FaultProxy): Promise<never> {
+  async run(processes: Processes, bucket: Bucket): Promise<never> {
     for (; ; await processes.sleep(INTERVAL_MS)) {
-      this.samples.push(await this.#take())
+      this.samples.push(await this.#take(bucket))
       const { seconds, batches, backlogSeconds, states } = this.last
       const details = [
         sampleText(this.last).replace('batches', 'records'),
         `producers ${(seconds - (batches * VALUE_BYTES) / BYTES_A_SECOND).toFixed()} s behind`,
         `backlog ${backlogSeconds.toFixed()} s`,
-        `${proxy.requests.splice(0).length} requests`,
+        `${bucket.proxy.requests.splice(0).length} requests`,
         `brokers ${states.map(state => megabytes(state?.residentBytes ?? 0)).join(' ')}`,
       ]
       processes.note(details.join(', '))
@@ -62,8 +61,8 @@ export class Monitor {
     return [bucketBytes, ...memories]
   }
 
-  async #take(): Promise<ClusterSample> {
-    const objects = await listObjects()
+  async #take(bucket: Bucket): Promise<ClusterSample> {
+    const objects = await bucket.listObjects()
     const states = await Promise.all(BROKERS.map(id => this.#cluster.stateOf(id)))
     const live = states.filter(state => state !== undefined)
     const waits = live.flatMap(({ metrics }) => metrics.all('upkeep_wait_seconds'))

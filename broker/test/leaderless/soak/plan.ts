@@ -10,7 +10,7 @@ export const PARTITIONS = 24
 export const VALUE_BYTES = 2000
 export const FULL_MINUTES = 20
 export const MINUTES: number = setting('WAYMARK_SOAK_MINUTES', FULL_MINUTES)
-export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 8)
+export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 25)
 /** A minute of the full run. A shorter run shrinks its schedule and its retention alike. */
 export const STEP_MS: number = (60_000 * MINUTES) / FULL_MINUTES
 

@@ -1,10 +1,10 @@
 /**
  * Goal: with all parts together, each acknowledged record within its retention is there once. The
  * backlog's metric rises and returns, and memory and the bucket's bytes level off.
- * Method: four brokers run the installed package on Ceph for 20 minutes, under real clients. The
+ * Method: four brokers run the installed package on MinIO for 20 minutes, under real clients. The
  * faults come in the first half, so that the second half shows the trends.
  *
- *   test/s3/server.sh with npm run test:one -- broker/test/leaderless/soak
+ *   test/s3/install.sh minio && npm run test:one -- broker/test/leaderless/soak
  *
  *   WAYMARK_SOAK_MINUTES   A run of less than 20 minutes prints the trends, and does not judge them.
  *   WAYMARK_SOAK_MB_PER_S  The producers' rate. The machine holds it if they do not stay behind.
@@ -22,7 +22,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { FaultProxy } from '../../../../test/s3/fault-proxy.ts'
-import { withoutServer } from '../../../../test/s3/s3-server.ts'
+import { without } from '../../../../test/s3/servers.ts'
 import { projectRoot } from '../../../../test/support/project-root.ts'
 import { temporaryDirectory } from '../../../../test/support/temporary-directory.ts'
 import { isInstalled } from '../../clients/programs.ts'
@@ -43,7 +43,7 @@ const TREND_SAMPLES_MIN = 8
 /** A shorter run keeps this time, because retries would hide a brief outage. */
 const BUCKET_FAULT_MS = 20_000
 const skip =
-  skipFor(withoutServer || undefined) ||
+  without('minio') ||
   skipFor(isInstalled(['kcat', '-V']) ? undefined : 'kcat is not installed') ||
   skipWithoutDebian()
 
@@ -70,7 +70,7 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   const load = new Load(processes, cluster.servers)
   const follower = load.start('follow', STATELESS)
   const monitor = new Monitor(cluster, load)
-  monitor.run(processes, bucket.proxy).catch(error => processes.fail(error))
+  monitor.run(processes, bucket).catch(error => processes.fail(error))
   const soak = { processes, cluster, proxy: bucket.proxy, load, monitor }
 
   await processes.sleep(2 * STEP_MS)
