@@ -1,5 +1,6 @@
 /** The arguments and results of a LeaderlessLog. */
 
+/** The options of a LeaderlessLog. */
 export interface LeaderlessLogOptions {
   /**
    * How long batches gather before their upload. An interval with batches costs one PUT if the
