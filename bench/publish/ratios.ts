@@ -7,6 +7,7 @@ import type { Kept } from './results.ts'
 
 /** A ratio without a range is level if it is this close to 1. */
 const NOISE = 0.1
+const HEADLINE_ROUNDS_MIN = 3
 
 /** Waymark's rate divided by the peer's. */
 export function rateRatio(own: Kept, peer: Kept): string {
@@ -19,6 +20,19 @@ export function cpuRatio(own: Kept, peer: Kept): string {
 }
 
 /**
+ * Whether each side takes less CPU time in some round.
+ * @throws Error for fewer than three rounds, which could all have a lead by chance
+ */
+export function isLevelInCpu(own: Kept, peer: Kept): boolean {
+  const ratios = ratiosOf(peer, own, CPU_US)
+  if (ratios.length >= HEADLINE_ROUNDS_MIN) return includesOne(ratios)
+  throw new Error(`the case '${own.variant}' of ${own.workload} has too few rounds for the README`)
+}
+
+const includesOne = (ratios: readonly number[]): boolean =>
+  Math.min(...ratios) <= 1 && Math.max(...ratios) >= 1
+
+/**
  * The median of the rounds' ratios with their range. It is bold if the peer is faster in all
  * rounds, and marked with the word "level" if the range includes 1.
  */
@@ -28,7 +42,7 @@ export function ratioCell(ratios: readonly number[]): string {
   const level = `${digitsOf(middle)}, level`
   if (ratios.length === 1) return Math.abs(middle - 1) < NOISE ? level : text
   const range = `(${digitsOf(least)} to ${digitsOf(most)})`
-  return least <= 1 && most >= 1 ? `${level} ${range}` : `${text} ${range}`
+  return includesOne(ratios) ? `${level} ${range}` : `${text} ${range}`
 }
 
 /** No ratio is rounded to 1, so that a reader sees on which side it is. */

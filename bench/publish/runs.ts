@@ -1,12 +1,13 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
-  append: 'append --shards 1 --only append,fetch,leaderless,costs',
+  append: 'append --only append,fetch,leaderless,costs',
   fleet: 'append --only setups,members --rounds 3 --round-ms 5000',
   leaderless: 'leaderless',
   scale:
     'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +
     '--svg docs/run/lookups.svg',
-  sustained: 'scale --peers @nxtedition/rocksdb --only sustained,wide-objects,steady-state',
+  sustained:
+    'scale --rounds 3 --peers @nxtedition/rocksdb --only sustained,wide-objects,steady-state',
   store:
     'store --rows 100000 --rounds 3 --peers lmdb,classic-level,@nxtedition/rocksdb,etcd ' +
     '--only lookup-memtable,get,scan100,load,commit,commit-cpu,threads,cluster-commit,' +

@@ -6,7 +6,7 @@ import { WAYMARK } from '../harness/measure.ts'
 import { LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
 import { type Blocks, command, msOf, peerName, rough, table } from './markdown.ts'
-import { rateRatio } from './ratios.ts'
+import { cpuRatio, isLevelInCpu, rateRatio } from './ratios.ts'
 import { type AllResults, cpuUs, detailOf, type Kept, type RunResults } from './results.ts'
 
 const MILLIONS = [0.3, 1, 6, 30]
@@ -49,23 +49,29 @@ function lookupsBySize({ scale }: AllResults, workload: string): string {
   )
 }
 
+/** A row of the README. The medians alone would claim a lead that some rounds do not have. */
+function headline(name: string, own: Kept, peer: Kept): string[] {
+  const theirs = `${peerName(peer.store)}: ${rough(cpuUs(peer), 'µs')}`
+  return [name, rough(cpuUs(own), 'µs'), isLevelInCpu(own, peer) ? `${theirs}, level` : theirs]
+}
+
 /** The README's table. Each of its numbers is also in one of the others. */
 function headlines(results: AllResults): string {
-  const { fleet, scale } = results
+  const { fleet, scale, sustained } = results
   const besidePostgres = (name: string, call: string): string[][] => {
-    const time = (setup: string, store?: string): string =>
-      rough(cpuUs(fleet.of('setups', `${call}, ${setup}`, store)), 'µs')
-    const peer = `${POSTGRES}: ${time('*', POSTGRES)}`
+    const own = (setup: string): Kept => fleet.of('setups', `${call}, ${setup}`)
+    const peer = fleet.of('setups', `${call}, *`, POSTGRES)
     return [
-      [name, time(SETUPS.single), peer],
-      ['the same from a stateless node', time(SETUPS.stateless), peer],
+      headline(name, own(SETUPS.single), peer),
+      headline('the same from a stateless node', own(SETUPS.stateless), peer),
     ]
   }
-  const lookup = (millions: number, extents: string): string[] => [
-    `a random synchronous lookup among ${extents} extents`,
-    rough(cpuUs(scale.of('uniform', sized(millions, LOOKUPS.sync))), 'µs'),
-    `lmdb: ${rough(cpuUs(scale.of('uniform', sized(millions), LMDB)), 'µs')}`,
-  ]
+  const lookup = (name: string, millions: number): string[] =>
+    headline(
+      name,
+      scale.of('uniform', sized(millions, LOOKUPS.sync)),
+      scale.of('uniform', sized(millions), LMDB),
+    )
   const bytes = (store?: string): string =>
     rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES), 'bytes')
   return table(
@@ -73,14 +79,19 @@ function headlines(results: AllResults): string {
     [
       ...besidePostgres('a durable append of 50 batches', SETUP_CALLS.append),
       ...besidePostgres('a fetch of ten partitions', SETUP_CALLS.fetch),
-      lookup(0.3, '0.3 million'),
-      lookup(30, '30 million'),
-      [
+      lookup('a random synchronous lookup among 0.3 million extents', 0.3),
+      lookup('the same among 30 million', 30),
+      headline(
         'a durable commit, in a burst',
-        rough(cpuUs(commitsOf(results, 256, WAYMARK)), 'µs'),
-        `RocksDB: ${rough(cpuUs(commitsOf(results, 256, ROCKSDB)), 'µs')}`,
-      ],
-      ['disk space for an extent', bytes(), `uncompressed RocksDB: ${bytes(ROCKSDB)}`],
+        commitsOf(results, 256, WAYMARK),
+        commitsOf(results, 256, ROCKSDB),
+      ),
+      headline(
+        'an extent under steady retention, one shard',
+        sustained.of('steady-state'),
+        sustained.of('steady-state', '', ROCKSDB),
+      ),
+      ['disk space for an extent', bytes(), `RocksDB: ${bytes(ROCKSDB)}`],
     ],
   )
 }
@@ -151,15 +162,19 @@ export const STORE_BLOCKS: Blocks = {
     ),
 
   'sustained commits'({ sustained }) {
-    const rates = table(
-      ['extents per second of CPU time', ...BESIDE_BEST],
+    const row = (name: string, workload: string): string[] => {
+      const [own, peer] = [sustained.of(workload), sustained.of(workload, '', ROCKSDB)]
+      return [name, rough(cpuUs(own)), rough(cpuUs(peer)), cpuRatio(own, peer)]
+    }
+    const times = table(
+      ['µs of CPU time for an extent', 'Waymark', 'RocksDB', 'ratio'],
       [
-        besideBest(sustained, 'objects of 50 extents', 'sustained', ''),
-        besideBest(sustained, 'objects of 200 extents', 'wide-objects', ''),
-        besideBest(sustained, 'objects of 200 extents, with retention', 'steady-state', ''),
+        row('objects of 50 extents', 'sustained'),
+        row('objects of 200 extents', 'wide-objects'),
+        row('objects of 200 extents, with retention', 'steady-state'),
       ],
     )
-    return `${command(sustained)}\n\n${rates}`
+    return `${command(sustained)}\n\n${times}`
   },
 
   etcd({ store }) {

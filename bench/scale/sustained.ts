@@ -99,7 +99,7 @@ async function compare(context: ScaleContext, workload: string, load: Load): Pro
     variant: string,
     work: (folder: string, answers: Answers) => Promise<Round>,
   ): Case => ({
-    ...{ workload, variant, unit: 'extents', roundCount: context.hasPeers ? 1 : undefined },
+    ...{ workload, variant, unit: 'extents' },
     run: answers => inFolder(context, folder => work(folder, answers)),
   })
   const batches = `synced batches of ${load.partitions} rows`

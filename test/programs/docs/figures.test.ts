@@ -94,3 +94,18 @@ test('a recorded ratio compares the cases round by round', async () => {
   assert.equal(rateRatio(own, peer), '3 (2 to 4)')
   assert.equal(cpuRatio(own, peer), '0.5, level (0.5 to 1.3)')
 })
+
+test('the README claims a lead only if each of at least three rounds has it', () => {
+  const rowWith = (own: number[], peer: number[]) => {
+    const lines = recorded.split('\n').filter(Boolean)
+    const rows = lines.map(line => JSON.parse(line))
+    for (const row of rows.filter(({ workload }) => workload === 'steady-state')) {
+      row.byRound[CPU_US] = row.store === 'waymark' ? own : peer
+    }
+    const results = new Results(rows.map(row => JSON.stringify(row)).join('\n')).all()
+    return /^.*steady retention.*$/m.exec(withFigures(read('README.md'), results))?.[0] ?? ''
+  }
+  assert.match(rowWith([1, 1, 1], [2, 2, 2]), /RocksDB: [\d.]+ µs \|$/)
+  assert.match(rowWith([1, 1, 3], [2, 2, 2]), /RocksDB: [\d.]+ µs, level \|$/)
+  assert.throws(() => rowWith([1, 1], [2, 2]), /steady-state has too few rounds for the README/)
+})
