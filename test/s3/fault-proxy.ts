@@ -124,6 +124,8 @@ export class FaultProxy {
     const { connection: _, expect: __, ...passed } = headers
     const options = { hostname, port, method, path, headers: passed, agent: this.#agent }
     const upstream = requestUpstream({ ...options, setHost: false })
+    // A server may refuse an upload, and then reset the connection while the body is still sent.
+    upstream.on('error', () => {})
     upstream.end(body)
     const [answer] = (await once(upstream, 'response')) as [IncomingMessage]
     return answer

@@ -6,7 +6,7 @@ import { LeaderlessLog } from 'waymark/leaderless'
 import { createBroker } from '../../../../examples/leaderless/broker.ts'
 import type { Address } from '../../../../examples/leaderless/messages.ts'
 import { Topics } from '../../../../examples/leaderless/topics.ts'
-import { ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
+import { BATCH_BYTES, ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
 
 /** The parent stands for a control plane, and sends this after each change. */
 export interface Control {
@@ -33,7 +33,7 @@ const print = ({ err, ...details }: { err?: Error }, message: string): void =>
 const logger = { debug() {}, info() {}, warn: print, error: print }
 const store = await Metastore.open({ ...setup.options, logger })
 await serveStatusPage(store, { port: setup.statusPort })
-const log = new LeaderlessLog(store)
+const log = new LeaderlessLog(store, { batchBytesMax: BATCH_BYTES })
 const topics = new Topics(store, PARTITIONS)
 /** The last digit of a client's id chooses its broker, so that each broker gets its share. */
 const assign = (ids: number[], client: string): number =>

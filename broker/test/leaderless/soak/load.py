@@ -17,9 +17,10 @@ RATES = {
     (name, partition): rate
     for name, topic in SETUP['topics'].items() for partition, rate in enumerate(topic['rates'])
 }
-# Limits a partition's unacknowledged records. With full queues, the producers would take over half
-# of the CPU time, and starve the last partitions.
-WINDOW_SECONDS = 5
+# An idempotent producer sends a partition's next batch only after the response, and has five
+# requests in flight. While a batch waits, librdkafka's threads spin and starve the brokers. So a
+# producer has at most five partitions, and gets one batch for each at a time.
+BATCH_RECORDS = int(0.9 * SETUP['batchBytes'] / SETUP['valueBytes'])
 NOISE_STARTS = 65_521
 NOISE = random.Random(1).randbytes(NOISE_STARTS + SETUP['valueBytes'])
 next_offsets = dict.fromkeys(RATES, 0)
@@ -71,32 +72,30 @@ def on_delivery(log, n, error, record):
 
 def produce():
     config = {
-        'enable.idempotence': True, 'linger.ms': 100, 'message.timeout.ms': 600_000,
-        'queue.buffering.max.messages': 10_000_000,
+        'enable.idempotence': True, 'linger.ms': 200, 'message.timeout.ms': 600_000,
+        'batch.size': SETUP['batchBytes'], 'message.max.bytes': SETUP['batchBytes'],
     }
-    # An idempotent producer has five requests in flight, each for one partition. If busy and quiet
-    # partitions shared one, that would limit the rate while cores are idle.
     brokers = SETUP['brokers']
-    by_rate = {
-        rate: [Producer({**config_of(broker), **config}) for broker in brokers]
-        for rate in set(RATES.values())
-    }
-    producers = [producer for own in by_rate.values() for producer in own]
+    groups = {}
+    for log, rate in RATES.items():
+        groups.setdefault((rate, brokers[log[1] % len(brokers)]), []).append(log)
+    producers = {key: Producer({**config_of(key[1]), **config}) for key in groups}
     sent = dict.fromkeys(RATES, 0)
     while is_stdin_open(0.05):
         seconds = time.time() - SETUP['startMs'] / 1000
-        for log, rate in RATES.items():
-            topic, partition = log
-            window_end = next_offsets[log] + int(WINDOW_SECONDS * rate) + 1
-            for n in range(sent[log], min(int(seconds * rate), window_end)):
-                by_rate[rate][partition % len(brokers)].produce(
-                    topic, value_of(log, n), partition=partition,
-                    timestamp=timestamp_of(log, n), on_delivery=partial(on_delivery, log, n))
-                sent[log] += 1
-        for producer in producers:
+        for (rate, broker), logs in groups.items():
+            for log in logs:
+                if sent[log] > next_offsets[log]:
+                    continue
+                for n in range(sent[log], min(int(seconds * rate), sent[log] + BATCH_RECORDS)):
+                    producers[rate, broker].produce(
+                        log[0], value_of(log, n), partition=log[1],
+                        timestamp=timestamp_of(log, n), on_delivery=partial(on_delivery, log, n))
+                    sent[log] += 1
+        for producer in producers.values():
             producer.poll(0)
         report_progress()
-    while sum(producer.flush(1) for producer in producers) > 0:
+    while sum(producer.flush(1) for producer in producers.values()) > 0:
         report_progress()
 
 

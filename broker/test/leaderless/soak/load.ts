@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { pythonCommand } from '../../clients/programs.ts'
 import { BROKERS } from './cluster.ts'
-import { TOPICS, VALUE_BYTES } from './plan.ts'
+import { BATCH_BYTES, TOPICS, VALUE_BYTES } from './plan.ts'
 import type { Processes } from './processes.ts'
 
 const COMMAND = pythonCommand('/usr/bin/python3', '../leaderless/soak/load.py')
@@ -57,6 +57,7 @@ export class Load {
       startMs,
       topics: TOPICS,
       valueBytes: VALUE_BYTES,
+      batchBytes: BATCH_BYTES,
     }
     const child = this.#processes.start(role, [...COMMAND, role, JSON.stringify(setup)])
     const client: Client = {

@@ -8,9 +8,12 @@ export interface Topic {
 
 export const PARTITIONS = 24
 export const VALUE_BYTES = 2000
+/** A busy partition gets more than the default limit during one round trip. */
+export const BATCH_BYTES: number = 4 * 1024 * 1024
 export const FULL_MINUTES = 20
 export const MINUTES: number = setting('WAYMARK_SOAK_MINUTES', FULL_MINUTES)
-export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 25)
+/** Two Xeon cores of 2 GHz carry 15 MB/s, but at 12 they do not catch up after the pause. */
+export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 8)
 /** A minute of the full run. A shorter run shrinks its schedule and its retention alike. */
 export const STEP_MS: number = (60_000 * MINUTES) / FULL_MINUTES
 
