@@ -4,8 +4,10 @@
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { mkdir, rm, truncate, writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
 import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
+import threads, { type WorkerOptions } from 'node:worker_threads'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import type { MetastoreOptions } from '../../src/index.ts'
 import { clock } from '../../src/shared/clock.ts'
@@ -139,11 +141,30 @@ export async function unpack<Name extends keyof Facts>(
   return { ...(facts as Facts[Name]), directory }
 }
 
-/** For this test it is the day of a store's making again, because producers and groups expire. */
+const RealWorker = threads.Worker
+
+class WorkerBehind extends RealWorker {
+  constructor(script: string | URL, options: WorkerOptions = {}) {
+    const execArgv = ['--require', join(import.meta.dirname, 'clock-behind.cjs')]
+    super(script, { ...options, execArgv })
+  }
+}
+
+/**
+ * For this test it is the day of a store's making again, because producers and groups expire.
+ * Threads that start later get that day too: shard workers and compactions read their own clocks.
+ */
 export function setClockBack(t: TestContext, writtenAt: number): void {
   const behindMs = Date.now() - writtenAt
   clock.wallMs = () => Date.now() - behindMs
-  t.after(() => Object.assign(clock, REAL_CLOCK))
+  threads.setEnvironmentData('clockBehindMs', behindMs)
+  threads.Worker = WorkerBehind
+  syncBuiltinESMExports()
+  t.after(() => {
+    Object.assign(clock, REAL_CLOCK)
+    threads.Worker = RealWorker
+    syncBuiltinESMExports()
+  })
 }
 
 /** Closes the store after `use`. */
