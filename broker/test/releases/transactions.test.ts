@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { optionsIn, setClockBack, unpack, versionsWith } from '../../../test/releases/stores.ts'
+import { until } from '../../../test/support/until.ts'
 import { Broker } from '../../src/index.ts'
 import { APIS, type RequestOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -47,6 +48,11 @@ for (const version of versionsWith('transactions')) {
     assert.equal(await offsetOf(address, 'bills', 'orders'), 'held')
     using producer = Object.assign(new WireProducer(address, 'open', NEW), written.open)
     await producer.surely(() => producer.end(true))
+    // A slow broker answers as soon as the outcome is certain, and writes the markers later.
+    await until('the commit has arrived', async () => {
+      const isMarked = (await valuesOf(broker, 'orders')).length > 2
+      return isMarked && (await offsetOf(address, 'bills', 'orders')) !== 'held'
+    })
     assert.deepEqual(await valuesOf(broker, 'orders'), ['a', 'b', 'c'])
     assert.equal(await offsetOf(address, 'bills', 'orders'), 2)
   })
