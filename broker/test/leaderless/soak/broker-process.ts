@@ -1,6 +1,7 @@
 /** One broker of the example. cluster.ts runs a bundle of this file beside the installed package. */
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { getHeapSpaceStatistics } from 'node:v8'
 import { Metastore, type MetastoreOptions, serveStatusPage } from 'waymark'
 import { LeaderlessLog } from 'waymark/leaderless'
 import { createBroker } from '../../../../examples/leaderless/broker.ts'
@@ -12,6 +13,16 @@ import { BATCH_BYTES, ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
 export interface Control {
   readonly live: Address[]
   readonly maintains: boolean
+}
+
+/** The broker sends this when it listens, and then each second. */
+export interface Report {
+  readonly packageUrl: string
+  /**
+   * Without V8's young generation. That has a limit, but V8 shrinks it in an outage and takes
+   * minutes to grow it again, by 130 MB on Node 24.
+   */
+  readonly residentBytes: number
 }
 
 export interface Setup {
@@ -40,7 +51,10 @@ const assign = (ids: number[], client: string): number =>
   ids[(Number(client.at(-1)) || 0) % ids.length]
 const server = createBroker(store, log, topics, () => control.live, assign)
 await once(server.listen(setup.address.port, setup.address.host), 'listening')
-process.send?.(import.meta.resolve('waymark/leaderless'))
+sendReport()
+setInterval(sendReport, 1000)
+// These tell a leak in JavaScript from memory that the allocator keeps.
+setInterval(() => console.error('memory', JSON.stringify(process.memoryUsage())), STEP_MS / 6)
 
 const maintained = [...Object.keys(TOPICS), ORDERS].map(name => {
   return { topicId: topics.idOf(name), ...TOPICS[name]?.limits }
@@ -51,4 +65,12 @@ while (!store.isStateless) {
   const begunAt = Date.now()
   const { errors, ...report } = await log.maintain(maintained)
   print({ ...report, err: errors[0] }, `a round took ${Date.now() - begunAt} ms`)
+}
+
+function sendReport(): void {
+  const young = getHeapSpaceStatistics().find(space => space.space_name === 'new_space')
+  process.send?.({
+    packageUrl: import.meta.resolve('waymark/leaderless'),
+    residentBytes: process.memoryUsage.rss() - (young?.physical_space_size ?? 0),
+  } satisfies Report)
 }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { build } from 'esbuild'
 import type { Address } from '../../../../examples/leaderless/messages.ts'
@@ -11,7 +10,7 @@ import { freePorts } from '../../../../test/support/free-ports.ts'
 import { projectRoot } from '../../../../test/support/project-root.ts'
 import { Scrape } from '../../../../test/support/scrape.ts'
 import { installPackages } from '../../support/installed-package.ts'
-import type { Control, Setup } from './broker-process.ts'
+import type { Control, Report, Setup } from './broker-process.ts'
 import type { Processes } from './processes.ts'
 
 export const MEMBERS: readonly number[] = [1, 2, 3]
@@ -38,6 +37,7 @@ export class Cluster {
   readonly #endpoint: string
   readonly #clusterId = randomUUID()
   readonly #live = new Map<number, ChildProcess>()
+  readonly #reports = new Map<number, Report>()
   #ports: number[] = []
   #maintains = true
 
@@ -70,11 +70,10 @@ export class Cluster {
   async start(id: number): Promise<void> {
     const program = [join(this.#directory, 'broker.mjs'), JSON.stringify(this.#setupOf(id))]
     const child = this.#processes.start(`broker ${id}`, [process.execPath, ...program])
-    let loaded = ''
-    child.once('message', (url: string) => {
-      loaded = url
-    })
-    await this.#processes.until(`broker ${id} listens`, () => loaded !== '')
+    this.#reports.delete(id)
+    child.on('message', (report: Report) => this.#reports.set(id, report))
+    await this.#processes.until(`broker ${id} listens`, () => this.#reports.has(id))
+    const loaded = (this.#reports.get(id) as Report).packageUrl
     assert.ok(loaded.includes(`${basename(this.#directory)}/node_modules/waymark/`), loaded)
     this.#live.set(id, child)
     this.#announce()
@@ -94,13 +93,13 @@ export class Cluster {
 
   /** @returns undefined for a killed broker. The others must serve their metrics in any fault. */
   async stateOf(id: number): Promise<BrokerState | undefined> {
+    if (!this.#live.has(id)) return undefined
     try {
-      const status = readFileSync(`/proc/${this.#live.get(id)?.pid}/status`, 'utf8')
       const url = `http://${HOST}:${this.#addressOf(id, 'status').port}/metrics`
       const response = await fetch(url, { headers: { connection: 'close' } })
       const text = await response.text()
       assert.ok(response.ok, text)
-      const residentBytes = 1024 * Number(/VmRSS:\s*(\d+)/.exec(status)?.[1])
+      const { residentBytes } = this.#reports.get(id) as Report
       return { residentBytes, metrics: new Scrape(text, 'waymark_broker_') }
     } catch (error) {
       if (this.#live.has(id)) throw error

@@ -74,14 +74,15 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   const soak = { processes, cluster, proxy: bucket.proxy, load, monitor }
 
   await processes.sleep(2 * STEP_MS)
+  // The kill comes first, so that the trends do not show a new process that fills its caches.
+  await killLeader(soak)
+  await processes.sleep(STEP_MS / 2)
   await pauseMaintenance(soak)
   // This replay reads the objects that maintenance is replacing.
   const replay = load.start('replay', MEMBERS[1])
   await awaitNoBacklog(soak)
   await processes.until('the replay has ended', () => replay.isDone)
   await failBucket(soak)
-  await processes.sleep(STEP_MS / 2)
-  await killLeader(soak)
 
   const calmFrom = monitor.samples.length
   // Late faults must not shorten the time for the trends.
