@@ -26,6 +26,8 @@ const GATE = `
 const HOST = {
   env: { NODE_OPTIONS: '--require ./gate.cjs', WAYMARK_THREAD_PRELOADS: '1' },
   files: { 'gate.cjs': GATE },
+  // On a busy machine, three nodes with all their threads and waiting requests take over 300.
+  descriptorsMax: 1024,
 }
 const HELPERS = `
   const threads = kind => fs.readdirSync('.').filter(name => name.startsWith(kind))

@@ -40,11 +40,13 @@ export interface HostOptions {
   readonly env?: Readonly<Record<string, string>>
   /** Beside the program, by name. */
   readonly files?: Readonly<Record<string, string>>
+  /** The default is low, so that `hoard()` is quick. */
+  readonly descriptorsMax?: number
 }
 
 /** @returns what it has printed. @throws when it fails, or does not end by itself */
 export async function runHost(program: string, options: HostOptions = {}): Promise<string> {
-  const { nodeArgs = [], env, files } = options
+  const { nodeArgs = [], env, files, descriptorsMax = 256 } = options
   const cwd = await temporaryDirectory()
   try {
     for (const [name, text] of Object.entries({ ...files, 'host.mjs': PRELUDE + program })) {
@@ -53,7 +55,7 @@ export async function runHost(program: string, options: HostOptions = {}): Promi
     const node = [process.execPath, ...nodeArgs, 'host.mjs']
     const { stdout } = await promisify(execFile)(
       'sh',
-      ['-c', 'ulimit -n 256 && exec "$@"', 'sh', ...node],
+      ['-c', `ulimit -n ${descriptorsMax} && exec "$@"`, 'sh', ...node],
       { cwd, env: { ...process.env, ...env }, timeout: 60_000, killSignal: 'SIGKILL' },
     )
     return stdout.trim()
