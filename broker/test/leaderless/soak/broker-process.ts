@@ -19,8 +19,8 @@ export interface Control {
 export interface Report {
   readonly packageUrl: string
   /**
-   * Without V8's young generation. That has a limit, but V8 shrinks it in an outage and takes
-   * minutes to grow it again, by 130 MB on Node 24.
+   * Resident memory without V8's young generation, which is bounded but would look like a leak:
+   * V8 shrinks it in an outage, and then grows it by 130 MB over minutes on Node 24.
    */
   readonly residentBytes: number
 }
@@ -53,7 +53,7 @@ const server = createBroker(store, log, topics, () => control.live, assign)
 await once(server.listen(setup.address.port, setup.address.host), 'listening')
 sendReport()
 setInterval(sendReport, 1000)
-// These tell a leak in JavaScript from memory that the allocator keeps.
+// Logs the heap and the buffers, so that a failed trend shows which of them has grown.
 setInterval(() => console.error('memory', JSON.stringify(process.memoryUsage())), STEP_MS / 6)
 
 const maintained = [...Object.keys(TOPICS), ORDERS].map(name => {
