@@ -31,6 +31,7 @@ import type { Entry, Snapshot } from '../raft/entry.ts'
 import type { Role } from '../raft/raft.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Leader } from '../shard/not-leading.ts'
+import { LOG_IS_FULL } from '../shard/overloaded.ts'
 import type { ShardOwner } from '../shard/shard-state.ts'
 import type { Tenure } from '../shard/tenure.ts'
 import type { GroupLog } from './group-log.ts'
@@ -149,7 +150,7 @@ export class Replica implements GroupOwner, ShardOwner {
 
   onLostRows(): void {
     const isFull = this.#role === 'leader' && this.node.isFull
-    this.#rebuild(isFull ? 'the disk of the log is full' : 'this node does not lead any more')
+    this.#rebuild(isFull ? LOG_IS_FULL : 'this node does not lead any more')
   }
 
   onTruncated(index: number): void {

@@ -50,7 +50,13 @@ import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { Call } from '../threads/calls.ts'
 import { notConfirmed, notLeading } from './not-leading.ts'
-import { overloaded, RETRY_AFTER_MS, WAITING_BYTES_MAX, WAITING_MAX } from './overloaded.ts'
+import {
+  LOG_IS_FULL,
+  overloaded,
+  RETRY_AFTER_MS,
+  WAITING_BYTES_MAX,
+  WAITING_MAX,
+} from './overloaded.ts'
 import type { ShardOwner, ShardState } from './shard-state.ts'
 import type { Tenure } from './tenure.ts'
 import { DELAY_MAX_MS, L0_STOP_TABLES } from './write-throttle.ts'
@@ -347,10 +353,7 @@ export class Commit {
 
   #lackOfRoom(): MetastoreError | undefined {
     const { owner, acknowledgements, openTables, number } = this.#shard
-    if (owner.node.isFull) {
-      const reason = 'the disk of the log is full, or the process lacks descriptors or memory'
-      return overloaded(number, reason, DISK_FULL_RETRY_AFTER_MS)
-    }
+    if (owner.node.isFull) return overloaded(number, LOG_IS_FULL, DISK_FULL_RETRY_AFTER_MS)
     if (owner.node.isQuorumFull(number)) {
       return overloaded(number, 'the disks of too many voters are full', DISK_FULL_RETRY_AFTER_MS)
     }

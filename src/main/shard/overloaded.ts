@@ -14,6 +14,8 @@ const PATIENT_BYTES_MAX = 64 * 1024 * 1024
 const PATIENT_MAX = 131_072
 /** Milliseconds that OVERLOADED tells the caller to wait. */
 export const RETRY_AFTER_MS = 20
+/** The possible causes when the log cannot make its next file. */
+export const LOG_IS_FULL = 'the disk of the log is full, or the process lacks descriptors or memory'
 
 export function overloaded(shard: number, reason: string, retryAfterMs: number): MetastoreError {
   return new MetastoreError('OVERLOADED', `shard ${shard}: ${reason}`, {

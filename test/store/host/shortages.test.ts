@@ -12,17 +12,13 @@ import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { runHost } from './host-process.ts'
 
-/** Writes 100 kB at a time until a write is refused. Then ends the shortage, and goes on. */
-const WRITE_THROUGH = `
+const PUT = `
   const notes = store.records('notes')
   const put = (key, options) => notes.put(tp, String(key), Buffer.alloc(100_000, key), options)
-  let count = 0
-  await assert.rejects(async () => {
-    for (;;) {
-      await put(count)
-      count++
-    }
-  }, { code: 'OVERLOADED' })
+  let count = 0`
+
+/** Ends the shortage while a write and a flush wait. Then reads all that was written. */
+const RESUME = `
   const waiting = Promise.all([put(count, { overload: 'wait' }), store.flush()])
   await sleep(150)
   giveBack()
@@ -30,20 +26,58 @@ const WRITE_THROUGH = `
   await store.flush()
   for (let key = 0; key <= count; key++) {
     assert.equal((await notes.get(tp, String(key)))[0], key % 256)
+  }`
+
+/**
+ * Passes the middle of the first segment, of 1 MiB, which makes the log open its next file. That
+ * fails, but the log learns it only from `tell()`, so no write races with the failure.
+ */
+const FAIL_NEXT_SEGMENT = `
+  const store = await open({ logBytesMax: 2 ** 22, ioThreads: { min: 1, max: 1 } })
+  const { open: openFile } = fs.promises
+  const strays = []
+  let tell
+  fs.promises.open = async (file, ...rest) => {
+    if (tell || !/log.*new$/.test(file)) return await openFile(file, ...rest)
+    try {
+      // Another thread may just have freed a descriptor, which the log must not get.
+      for (;;) strays.push(await openFile(file, ...rest))
+    } catch (error) {
+      await new Promise(resolve => (tell = resolve))
+      throw error
+    }
   }
-  await store.close()`
+  const giveBack = hoard()
+  await assert.rejects(store.metrics())
+  ${PUT}
+  while (count < 6) await put(count++)
+  await until(() => tell)`
 
 test('the log waits for a descriptor', async () => {
   await runHost(`
-    const store = await open({ logBytesMax: 2 ** 22, ioThreads: { min: 1, max: 1 } })
-    const giveBack = hoard()
-    await assert.rejects(store.metrics())
-    const close = store.close.bind(store)
-    store.close = async () => {
-      assert.match(await store.metrics(), /waymark_log_full\\S* 0/)
-      await close()
-    }
-    ${WRITE_THROUGH}`)
+    ${FAIL_NEXT_SEGMENT}
+    tell()
+    await sleep(0)
+    await assert.rejects(put(count), { code: 'OVERLOADED', message: /lacks descriptors/ })
+    ${RESUME}
+    assert.match(await store.metrics(), /waymark_log_full\\S* 0/)
+    await Promise.all([store, ...strays].map(part => part.close()))`)
+})
+
+test('a write in flight names its cause when the log finds no descriptor', async () => {
+  await runHost(`
+    ${FAIL_NEXT_SEGMENT}
+    await put(count++)
+    // This write reaches the segment's reserve, and its worker responds after the failure.
+    const inFlight = put(count)
+    tell()
+    await assert.rejects(inFlight, { code: 'INDETERMINATE', message: /lacks descriptors/ })
+    // The shard is rebuilt without that row, and is unavailable meanwhile.
+    await until(() => put(count).then(() => true, error => error.code !== 'UNAVAILABLE'))
+    await assert.rejects(put(count), { code: 'OVERLOADED' })
+    assert.equal(await notes.get(tp, String(count)), undefined)
+    ${RESUME}
+    await Promise.all([store, ...strays].map(part => part.close()))`)
 })
 
 test('a shard waits for the memory of its next memtable', async () => {
@@ -63,7 +97,15 @@ test('a shard waits for the memory of its next memtable', async () => {
     const giveBack = () => {
       globalThis.SharedArrayBuffer = Real
     }
-    ${WRITE_THROUGH}`)
+    ${PUT}
+    await assert.rejects(async () => {
+      for (;;) {
+        await put(count)
+        count++
+      }
+    }, { code: 'OVERLOADED' })
+    ${RESUME}
+    await store.close()`)
 })
 
 test('the list of members is written when there is a descriptor again', async () => {
