@@ -87,7 +87,7 @@ spec:
             matchLabels: { app: waymark }
       containers:
         - name: waymark
-          image: &image my-registry/waymark:0.11.0
+          image: &image my-registry/waymark:0.12.0
           command:
             - sh
             - -c

@@ -1,0 +1,2 @@
+/** Programs of 0.12.0. */
+export {}
