@@ -1,6 +1,7 @@
 /** A thread of the I/O pool: opens the bucket and runs tasks (io/run-io-task.ts). */
 import { createRequire } from 'node:module'
 import { MetastoreError } from '../codec/errors.ts'
+import { BucketSigns } from '../shared/bucket/bucket-signs.ts'
 import type { IoAnswer, IoRequest, StoreAccess } from '../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../shared/bucket/object-store.ts'
 import { RepeatingStore } from '../shared/bucket/repeating-store.ts'
@@ -36,11 +37,12 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
     if (store instanceof DirectoryObjectStore && task.type === 'reach' && task.makesDirectory) {
       await store.makeRoot()
     }
+    const signs = request.signWords && new BucketSigns(request.signWords)
     // Main measures the requests that come through a port.
     const measured =
       store instanceof PortObjectStore
         ? store
-        : new MeasuredObjectStore(store, ended => endedRequests.push(ended))
+        : new MeasuredObjectStore(store, ended => endedRequests.push(ended), signs)
     const bucket = repeating(measured, request)
     const cacheOf = (directory: string): CacheFiles => new CacheFiles(directory)
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })

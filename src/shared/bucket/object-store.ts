@@ -9,7 +9,7 @@
  * Waymark retries a failed call with backoff, unless its error is INVALID_REQUEST, CONFLICT, CLOSED
  * or CORRUPTION, or has `details.isRefusal`. So do not report a transient conflict of the service,
  * such as S3's 409, as CONFLICT. A call is aborted after 30 s without progress, or 10 s for tail
- * objects and blocks of tables.
+ * objects and blocks of tables. An error whose `details.status` is 429 or 503 counts as throttling.
  */
 export interface ObjectStore {
   /**

@@ -59,6 +59,13 @@ export function isRetryable(error: unknown): boolean {
   return !FINAL_CODES.has(error.code) && isRefusal !== true
 }
 
+/** Whether the bucket asks for fewer requests. S3 and Azure answer 503 then, and Google 429. */
+export function isThrottling(error: unknown): boolean {
+  const { details } = (error ?? {}) as { details?: { status?: unknown; code?: unknown } | null }
+  // A single key of DeleteObjects has no status.
+  return details?.status === 429 || details?.status === 503 || details?.code === 'SlowDown'
+}
+
 /**
  * Calls until one attempt succeeds. An attempt must end when its signal aborts; one that ignores
  * the signal is abandoned, and may still take effect.

@@ -1,5 +1,6 @@
 /** An object store that reports each request after its end, for metrics(). */
 import { clock } from '../../clock.ts'
+import type { BucketSigns } from '../bucket-signs.ts'
 import type {
   AbortedUploads,
   AbortUploadsOptions,
@@ -13,6 +14,7 @@ import type {
   PutOptions,
 } from '../object-store.ts'
 import { OVERTAKEN } from '../repeating-store.ts'
+import { isThrottling } from '../retry.ts'
 
 /** A request that has ended. */
 export interface BucketRequest {
@@ -26,10 +28,16 @@ export interface BucketRequest {
 export class MeasuredObjectStore implements ObjectStore {
   readonly #store: ObjectStore
   readonly #onRequest: (request: BucketRequest) => void
+  readonly #signs: BucketSigns | undefined
   /** Present if the store has it. It counts as a delete. */
   declare readonly deleteIfMatch?: NonNullable<ObjectStore['deleteIfMatch']>
 
-  constructor(store: ObjectStore, onRequest: (request: BucketRequest) => void) {
+  constructor(
+    store: ObjectStore,
+    onRequest: (request: BucketRequest) => void,
+    signs?: BucketSigns,
+  ) {
+    this.#signs = signs
     this.#store = store
     this.#onRequest = onRequest
     const deleteIfMatch = store.deleteIfMatch?.bind(store)
@@ -82,6 +90,7 @@ export class MeasuredObjectStore implements ObjectStore {
       return result
     } catch (error) {
       isFailed = options?.signal?.reason !== OVERTAKEN
+      if (isThrottling(error)) this.#signs?.noteThrottled()
       throw error
     } finally {
       const seconds = (clock.monotonicMs() - startedAt) / 1000
