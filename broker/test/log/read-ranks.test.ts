@@ -1,6 +1,6 @@
 /**
  * Goal: new records pass backlogs, first extents pass later ones, and no backlog starves.
- * Method: gets that end when the test says so, at a leader without its tail, and in ReadPlaces.
+ * Method: gets that end when the test says so, at a leader without its tail, and in ReadQueue.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore, Priority } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
 import { until } from '../../../test/support/until.ts'
-import { ReadPlaces, type Turn } from '../../src/log/read/read-places.ts'
+import { ReadQueue, type Room, type Turn } from '../../src/log/read/read-queue.ts'
 import { Allowance, type Rank } from '../../src/log/read/read-rank.ts'
 import { sharesOf } from '../../src/memory/shares.ts'
 import { clientMemoryOf } from '../../src/network/client-memory.ts'
@@ -86,17 +86,15 @@ test('new records and first extents pass the backlog of another fetch', TIMEOUT,
 })
 
 /** Reads of a whole place each. */
-function heldPlaces() {
-  const places = new ReadPlaces()
-  const begun: { rank: Rank; priority: Priority; end(): void }[] = []
+function heldPlaces(room?: Room) {
+  const begun: { turn: Turn; rank: Rank; priority: Priority; end(): void }[] = []
+  const places = new ReadQueue(
+    (turn, priority) => new Promise(end => begun.push({ turn, rank: turn.rank, priority, end })),
+    room,
+  )
+  let sinceMs = 0
   const run = (rank: Rank, count: number, sizeBytes = MIB): void => {
-    for (let i = 0; i < count; i++) {
-      const turn: Turn = { rank, sizeBytes }
-      void places.run(
-        turn,
-        priority => new Promise<void>(end => begun.push({ rank, priority, end })),
-      )
-    }
+    for (let i = 0; i < count; i++) places.enter({ rank, sizeBytes, sinceMs: sinceMs++ })
   }
   return { places, begun, run }
 }
@@ -126,6 +124,23 @@ test('first extents let each ninth place go to a later one', async () => {
   assert.equal(begun.filter(({ priority }) => priority === 'read').length, 2)
 })
 
+test('first extents that pass leave half of the bytes to the oldest fetch', () => {
+  const { places, begun, run } = heldPlaces({ newBytes: MIB, backlogBytes: 8 * MIB })
+  run('later', 100)
+  run('first', 100)
+  for (const { turn } of begun.splice(0)) places.leave(turn)
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'ffffllll')
+})
+
+test('new records have their own bytes, and borrow those that no backlog can use', () => {
+  const { places, begun, run } = heldPlaces({ newBytes: 2 * MIB, backlogBytes: 4 * MIB })
+  run('new', 100)
+  run('later', 2)
+  assert.equal(begun.length, 6)
+  for (const { turn } of begun.splice(0)) places.leave(turn)
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'llnnnn')
+})
+
 test('beside consumers of new records a backlog starts slowly, and leaves a quarter', async t => {
   mockClock(t)
   const { places, begun, run } = heldPlaces()
@@ -139,7 +154,7 @@ test('beside consumers of new records a backlog starts slowly, and leaves a quar
     }
     return trips
   }
-  places.window.expectNewRecords()
+  places.expectNewRecords()
   assert.deepEqual(await tripsOf(300), [1, 8, 64, 96, 96, 35])
   assert.deepEqual(await tripsOf(100), [96, 4])
   t.mock.timers.tick(3000)

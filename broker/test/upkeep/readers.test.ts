@@ -115,7 +115,7 @@ test('a consumer reads each record once while its log is rewritten', TIMEOUT, as
   assert.ok((await scene.extents(topic)).length < 8)
 })
 
-test('upkeep reads only while consumers leave room, and takes none of theirs', async () => {
+test('upkeep exceeds its places only while consumers leave room, and takes none of theirs', async () => {
   const begun: string[] = []
   const ends: (() => void)[] = []
   const get = (objectId: string, _: unknown, options?: TransferOptions): Promise<Uint8Array> => {
@@ -128,11 +128,11 @@ test('upkeep reads only while consumers leave room, and takes none of theirs', a
   const readLast = (): unknown =>
     pieces.readLast({ ...range, objectId: 'upkeep' }, new AbortController().signal)
   const read = (): unknown => pieces.read({ ...range, objectId: 'consumer' }, 'topic', false)
-  readLast()
-  for (let i = 0; i < 128; i++) read()
-  readLast()
-  read()
-  assert.deepEqual(begun.splice(0), ['upkeep', ...new Array(128).fill('consumer')])
+  for (let i = 0; i < 129; i++) read()
+  for (let i = 0; i < 65; i++) readLast()
+  await nextTurn()
+  const first = [...new Array(128).fill('consumer'), ...new Array(64).fill('upkeep')]
+  assert.deepEqual(begun.splice(0), first)
   for (const [i, next] of ['consumer', 'upkeep'].entries()) {
     ends[1 + i]()
     await nextTurn()

@@ -122,8 +122,8 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'GETs that hang have bounded memory',
-    file: 'broker/src/log/read/read-room.ts',
-    find: ' && !share.isFull',
+    file: 'broker/src/log/read/read-queue.ts',
+    find: 'if (!hasBytes(this.backlogs)) return undefined',
     replacement: '',
     test: [SLOW, 'every GET of backlogs'],
   },

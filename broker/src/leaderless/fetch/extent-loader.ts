@@ -166,7 +166,7 @@ export class ExtentLoader {
     cache.use(piece)
     if (piece.state === 'queued' && one.rank < 1 && !queued.has(piece)) {
       queued.add(piece)
-      cache.raise(piece, attempt.spend(piece.sizeBytes, one.isNew, true))
+      cache.queue.raise(piece, attempt.spend(piece.sizeBytes, one.isNew, true))
     }
     return piece
   }

@@ -1,7 +1,6 @@
 /** The parts through which a LeaderlessLog reads the bucket. */
 import type { ReadReplica } from 'waymark'
 import { PieceCache } from '../../log/read/piece-cache.ts'
-import { ReadRoom } from '../../log/read/read-room.ts'
 import type { BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { Observer } from '../observer.ts'
@@ -31,9 +30,9 @@ export function newReadParts(setup: ReadSetup, buffers: BufferPool): ReadParts {
   const { store, options, observer, closing } = setup
   const { counts } = observer
   const roomBytes = Math.max(ROOM_BYTES_MIN, options.cacheBytesMax)
-  const room = new ReadRoom(roomBytes * NEW_SHARE, roomBytes * BACKLOG_SHARE)
-  counts.memory.set('new_records', room.newRecords).set('backlogs', room.backlogs)
+  const room = { newBytes: roomBytes * NEW_SHARE, backlogBytes: roomBytes * BACKLOG_SHARE }
   const cache = new PieceCache(store, options.cacheBytesMax, buffers, counts, room)
+  counts.memory.set('new_records', cache.queue.newRecords).set('backlogs', cache.queue.backlogs)
   closing.addEventListener('abort', () =>
     cache.close(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the log is closed')),
   )

@@ -134,7 +134,7 @@ export class BacklogReader {
         if (piece.bytes !== undefined) continue
         const rank = backlog.rankAt(depth)
         if (isBefore(rank, piece.rank)) {
-          this.#pieces.raise(piece, allowance.grant(rank, piece.sizeBytes))
+          this.#pieces.queue.raise(piece, allowance.grant(rank, piece.sizeBytes))
         }
         if (!piece.isOverdue(patienceMs)) coming.add(piece)
         backlog.hasWaited = true
@@ -146,7 +146,7 @@ export class BacklogReader {
 
   /** A consumer is at the end of logs whose new records come from the bucket. */
   expectNewRecords(): void {
-    this.#pieces.expectNewRecords()
+    this.#pieces.queue.expectNewRecords()
   }
 
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */

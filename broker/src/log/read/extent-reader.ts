@@ -108,7 +108,7 @@ export class ExtentReader {
     )
   }
 
-  /** Reads a range for upkeep, after the reads of consumers. @throws MetastoreError */
+  /** Reads a range for upkeep, in its places of the queue. @throws MetastoreError */
   readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
     return this.#pieces.readLast(range, signal)
   }
@@ -172,7 +172,7 @@ export class ExtentReader {
     const rank = isNearEnd(log, extent) ? 'new' : 'first'
     const pieces = this.#pieces
     const piece = pieces.find(extent) ?? pieces.read(extent, log.handle.topicId, false, 1, rank)
-    pieces.raise(piece, rank)
+    pieces.queue.raise(piece, rank)
     return piece
   }
 

@@ -1,7 +1,6 @@
 /**
- * The GETs of pieces. Each is queued for its memory (read-room.ts) and for a place
- * (read-places.ts), and is then sent. A GET that was sent has no signal, because the store could
- * not fill its buffer directly. Nor has it a time limit: the store ends one that stops moving.
+ * The GETs of pieces, which wait in read-queue.ts. One that was sent has no signal, because the
+ * store could not fill its buffer directly, and no time limit: the store ends one that stalls.
  *
  * Invariants
  *  1. A piece that ends while it is queued is never sent.
@@ -12,9 +11,7 @@ import type { ByteRange, Priority, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
 import { adopt, type BufferPool, LEASED_BYTES_MIN, release } from '../../memory/buffer-pool.ts'
 import { type ObjectRange, PATIENCE_MS, type Piece } from './piece.ts'
-import { ReadPlaces } from './read-places.ts'
-import type { Rank } from './read-rank.ts'
-import type { ReadRoom } from './read-room.ts'
+import { ReadQueue, type Room } from './read-queue.ts'
 
 const CACHE_LINE_BYTES = 64
 /** glibc puts a large buffer so far behind the start of a page. */
@@ -26,11 +23,10 @@ interface GetEvents {
 }
 
 export class PieceGets {
-  readonly places: ReadPlaces = new ReadPlaces()
+  readonly queue: ReadQueue<Piece>
   readonly #store: Pick<ReadReplica, 'objects'>
   readonly #buffers: BufferPool
   readonly #events: GetEvents
-  readonly #room: ReadRoom | undefined
   readonly #pending = new Set<Piece>()
   #succeededAtMs = Number.NEGATIVE_INFINITY
   #abortReason: Error | undefined
@@ -39,27 +35,20 @@ export class PieceGets {
     store: Pick<ReadReplica, 'objects'>,
     buffers: BufferPool,
     events: GetEvents,
-    room: ReadRoom | undefined,
+    room: Room | undefined,
   ) {
     this.#store = store
     this.#buffers = buffers
     this.#events = events
-    this.#room = room
+    this.queue = new ReadQueue((piece, priority) => this.#send(piece, priority), room)
   }
 
   begin(piece: Piece): void {
     this.#pending.add(piece)
-    const run = (): void => void this.places.run(piece, priority => this.#send(piece, priority))
     if (this.#abortReason !== undefined) this.cancel(piece, this.#abortReason)
     // Compaction leaves extents without bytes.
     else if (piece.sizeBytes === 0) this.#resolve(piece, Buffer.alloc(0))
-    else if (this.#room === undefined) run()
-    else this.#room.enter(piece, run)
-  }
-
-  raise(piece: Piece, rank: Rank): void {
-    if (rank === 'new') this.#room?.raise(piece)
-    this.places.raise(piece, rank)
+    else this.queue.enter(piece)
   }
 
   cancel(piece: Piece, reason: Error): void {
@@ -72,11 +61,11 @@ export class PieceGets {
     for (const piece of this.#pending) this.cancel(piece, reason)
   }
 
-  /** Reads a range that is not kept, after the reads of consumers. */
+  /** Reads a range that is not kept, in the places of upkeep. */
   async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
     const { objectId, position, sizeBytes } = range
     const options = { signal, overload: 'wait', priority: 'upkeep' } as const
-    const bytes = await this.places.runLast(() =>
+    const bytes = await this.queue.runLast(sizeBytes, () =>
       this.#store.objects.get(objectId, { position, sizeBytes }, options),
     )
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -121,10 +110,9 @@ export class PieceGets {
 
   #reject(piece: Piece, error: Error, state: 'failed' | 'cancelled'): void {
     if (!this.#pending.delete(piece)) return
-    this.places.withdraw(piece)
     piece.reject(error, state)
     this.#events.onEnded(piece)
-    this.#room?.leave(piece)
+    this.queue.leave(piece)
   }
 
   /** The caller holds the result (buffer-pool.ts). */

@@ -1,6 +1,5 @@
 /** A range of an object that is in memory or on its way, and the waits for such pieces. */
 import { clock } from 'waymark/internal'
-import type { Turn } from './read-places.ts'
 import type { Rank } from './read-rank.ts'
 
 /** A fetch waits this long for a GET before it serves its other partitions. */
@@ -16,7 +15,7 @@ export interface ObjectRange {
 }
 
 /** A piece holds one extent or several. */
-export class Piece implements ObjectRange, Turn {
+export class Piece implements ObjectRange {
   readonly objectId: string
   readonly position: number
   readonly sizeBytes: number
@@ -25,6 +24,10 @@ export class Piece implements ObjectRange, Turn {
   readonly askedAtMs: number = clock.monotonicMs()
   readonly reading: Promise<Buffer>
   rank: Rank
+  /** Its position in the queue: when its consumer first asked for these bytes. */
+  sinceMs: number = this.askedAtMs
+  /** The time for which its consumer has stayed away before it asked again. */
+  pauseMs = 0
   state: 'queued' | 'sent' | 'read' | 'failed' | 'cancelled' = 'queued'
   /** undefined: it is still being read, that has failed, or it was freed. */
   bytes: Buffer | undefined

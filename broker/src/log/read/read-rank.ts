@@ -1,5 +1,5 @@
 /**
- * Ranks the gets of a fetch. read-places.ts serves the ranks in their order.
+ * Ranks the gets of a fetch. read-queue.ts serves the ranks in their order.
  *
  * - `new`: the consumer is at the end of its log.
  * - `first`: it is behind, and this extent is the first of its partition in the answer.
