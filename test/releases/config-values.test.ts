@@ -1,82 +1,10 @@
 /**
- * Goal: each value that a config of 0.5.0 to 0.10.0 could have keeps its meaning.
+ * Goal: each value that a config of an earlier release could have keeps its meaning.
  * Method: both readers get each field of that release with values of all kinds.
+ * older-programs.test.ts has the releases before 0.9.0.
  * @slow
  */
-import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
-import { join } from 'node:path'
-import { test } from 'node:test'
-import { pathToFileURL } from 'node:url'
-import { isDeepStrictEqual } from 'node:util'
-import { brokerForm } from '../../broker/src/options/broker-options.ts'
-import { ConfigFile } from '../../src/main/config/config-file.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { COMMITS, checkoutOf } from './release-builds.ts'
-import { brokerFields, configWith } from './surface/config-fields.ts'
+import { testConfigValues } from './config-value-cases.ts'
+import { RECENT } from './release-builds.ts'
 
-const READER = 'dist/main/config/config-file.js'
-const BROKER_OPTIONS = 'broker/dist/options/broker-options.js'
-const VALUES = [
-  '007',
-  '"8"',
-  '1.250',
-  '15m',
-  '2 MiB',
-  'yes',
-  'true',
-  '" wait "',
-  'a$held',
-  'file:a',
-]
-/** Fields whose names the user chooses. */
-const NAMED = [
-  ...['users.alice', 'users.alice.passwordFile', 'topics.0.records.0.headers.retryMs'],
-  ...['topicDefaults.retention/ms', 'topics.0.configs.segment/bytes', 'topicDefaults.preallocate'],
-  ...['oauth.audience.0', 'acls.superUsers.0', 'listeners.0.sasl.0'],
-]
-
-for (const version of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0', '0.10.0'] as const) {
-  test(`the values of ${version} keep their meaning`, async t => {
-    const checkout = await checkoutOf(COMMITS[version])
-    if (checkout === undefined) return t.skip('the git history is missing')
-    const old = await import(pathToFileURL(join(checkout, READER)).href)
-    const options = await import(pathToFileURL(join(checkout, BROKER_OPTIONS)).href)
-    const ofBroker = version === '0.5.0' ? { isBroker: true } : { broker: options.brokerForm() }
-    const directory = await temporaryDirectory()
-    t.after(() => rm(directory, { recursive: true }))
-    process.env.held = '-variable'
-    for (const name of ['yes', 'a-variable']) writeFileSync(join(directory, name), 'x'.repeat(32))
-    const [path, broker] = [join(directory, 'broker.yaml'), brokerForm()]
-    const changed = []
-    let compared = 0
-    // Nothing reads the value of `expiration`.
-    for (const field of [...brokerFields(version), ...NAMED].filter(
-      one => !/expiration/.test(one),
-    )) {
-      for (const value of VALUES) {
-        writeFileSync(path, configWith(field, value))
-        const before = attempt(() => new old.ConfigFile(path, ofBroker).broker())
-        if (before instanceof Error) continue
-        compared++
-        const present = attempt(() => new ConfigFile(path, { broker }).broker())
-        if (!isDeepStrictEqual(present, before)) changed.push(field)
-      }
-    }
-    assert.ok(compared > 1000, `${compared} values`)
-    // The reader of 0.5.0 passed words on to this option, whose check then rejected them all.
-    assert.deepEqual(
-      new Set(changed),
-      new Set(version === '0.5.0' ? ['transactionTimeoutMsMax'] : []),
-    )
-  })
-}
-
-function attempt(read: () => unknown): unknown {
-  try {
-    return read()
-  } catch (error) {
-    return error
-  }
-}
+testConfigValues(RECENT)

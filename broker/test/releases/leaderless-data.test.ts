@@ -102,12 +102,14 @@ for (const version of versionsWith('leaderless')) {
   })
 }
 
-test('0.10.0 goes on with the split log of this release', async t => {
-  const checkout = await checkoutOf(COMMITS['0.10.0'])
-  if (checkout === undefined) return t.skip('the git history is missing')
-  const directory = await directoryInMemory()
-  t.after(() => rm(directory, { recursive: true }))
-  const { sourceId, split } = await writeSplitLog(present, directory)
-  await split.close()
-  await goOn(await logReleaseIn(checkout), { directory, sourceId, clusterId: split.clusterId })
-})
+for (const version of ['0.10.0', '0.11.0'] as const) {
+  test(`${version} goes on with the split log of this release`, async t => {
+    const checkout = await checkoutOf(COMMITS[version])
+    if (checkout === undefined) return t.skip('the git history is missing')
+    const directory = await directoryInMemory()
+    t.after(() => rm(directory, { recursive: true }))
+    const { sourceId, split } = await writeSplitLog(present, directory)
+    await split.close()
+    await goOn(await logReleaseIn(checkout), { directory, sourceId, clusterId: split.clusterId })
+  })
+}

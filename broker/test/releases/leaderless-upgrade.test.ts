@@ -1,6 +1,6 @@
 /**
- * Goal: three members and a stateless broker with shared objects go from 0.10.0 to this release and
- * back under load, with the same program. Each acknowledged record is there once.
+ * Goal: three members and a stateless broker with shared objects go from an earlier release to this
+ * one and back under load, with the same program. Each acknowledged record is there once.
  * Method: each partition has an idempotent producer and a consumer, which ask all brokers in turn.
  * The members run maintain() throughout. After each restart every member leads a shard, and the
  * collectors delete merged objects.
@@ -10,7 +10,7 @@
 import assert from 'node:assert/strict'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Metastore, MetastoreError, TopicPartition } from 'waymark'
 import type { LeaderlessLog } from 'waymark/leaderless'
@@ -22,7 +22,9 @@ import {
   type LogRelease,
   logReleaseIn,
   THIS_CHECKOUT,
+  type Version,
 } from '../../../test/releases/release-builds.ts'
+import { Warnings } from '../../../test/releases/warnings.ts'
 import { until } from '../../../test/support/until.ts'
 import { fetched, outcomeOf, readAll } from '../leaderless/log-kit.ts'
 import { batchAt, PARTITIONS, TOPIC_ID, wordsBelow } from './leaderless-workload.ts'
@@ -103,11 +105,17 @@ class Load {
   }
 }
 
-test('members and a stateless broker go from 0.10.0 to this release and back', async t => {
-  const checkout = await checkoutOf(COMMITS['0.10.0'])
+for (const version of ['0.11.0', '0.10.0'] as const) {
+  test(`members and a stateless broker go from ${version} to this release and back`, t =>
+    upgradeAndDowngrade(t, version))
+}
+
+async function upgradeAndDowngrade(t: TestContext, version: Version): Promise<void> {
+  const checkout = await checkoutOf(COMMITS[version])
   if (checkout === undefined) return t.skip('the git history is missing')
   const [old, present] = [await logReleaseIn(checkout), await logReleaseIn(THIS_CHECKOUT)]
-  const options = { sharedObjects: true, garbageDelayMs: 0, durability: 'os' } as const
+  const logger = new Warnings()
+  const options = { logger, sharedObjects: true, garbageDelayMs: 0, durability: 'os' } as const
   await using cluster = await MixedCluster.start([old, old, old], options)
   for (const node of cluster.nodes.values()) {
     await until('objects can be shared', async () => (await node.status()).dataFormat === 5)
@@ -158,6 +166,7 @@ test('members and a stateless broker go from 0.10.0 to this release and back', a
   ])
   await Promise.all([...load.logs.values()].map(log => log.close()))
   for (const end of ends) if (end.status === 'rejected') throw end.reason
+  assert.deepEqual(logger.unusual, [])
 
   await retried(() => storeOf(1).flush())
   for (const [release, store] of [
@@ -170,4 +179,4 @@ test('members and a stateless broker go from 0.10.0 to this release and back', a
     }
   }
   t.diagnostic(`${load.produced[0]} records in each of ${PARTITIONS.length} partitions`)
-})
+}

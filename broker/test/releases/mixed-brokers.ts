@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Logger } from 'waymark'
 import type { Broker } from '../../src/index.ts'
 import { committed } from '../cluster/calls.ts'
 import { DAY_MS } from './expiry-workload.ts'
@@ -16,9 +17,14 @@ export class MixedBrokers implements AsyncDisposable {
   readonly #directory: string
   readonly #ports: readonly number[]
   readonly #shards: number
+  readonly #logger: Logger | undefined
 
-  /** @param ports three between the members, and perhaps three for clients */
-  constructor(directory: string, ports: readonly number[], shards = 1) {
+  /**
+   * @param ports three between the members, and perhaps three for clients
+   * @param logger of the stores
+   */
+  constructor(directory: string, ports: readonly number[], shards = 1, logger?: Logger) {
+    this.#logger = logger
     this.#shards = shards
     this.#directory = directory
     this.#ports = ports
@@ -40,6 +46,7 @@ export class MixedBrokers implements AsyncDisposable {
         shards: this.#shards,
         workers: 1,
         durability: 'os' as const,
+        ...(this.#logger && { logger: this.#logger }),
       },
       cluster: { nodeId, listen: { host: HOST, port: this.#ports[nodeId - 1] }, members },
     }

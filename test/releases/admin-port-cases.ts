@@ -1,0 +1,45 @@
+/** The cases of admin-port.test.ts. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import type * as Api from '../../src/index.ts'
+import { Shell, TOKEN } from '../main/cli/shell.ts'
+import { rememberKeys } from '../support/remembered-keys.ts'
+import { COMMAND, COMMITS, checkoutOf, THIS_CHECKOUT, type Version } from './release-builds.ts'
+import { optionsIn, using } from './stores.ts'
+
+rememberKeys()
+
+/** Release 0.1.0 has no admin port. */
+const WITH_ADMIN_PORT = { ...COMMITS, '0.2.0': '437f0bd' }
+
+/** Runs the command of one checkout against a node of another. */
+async function administer(checkout: string, ofNode: string): Promise<void> {
+  const release: typeof Api = await import(pathToFileURL(join(ofNode, 'dist/index.js')).href)
+  await using shell = await Shell.open()
+  await using(release.Metastore.open({ ...optionsIn(shell.directory), shards: 1 }), async store => {
+    const { port } = await release.serveAdmin(store, { port: 0, token: TOKEN })
+    shell.env.WAYMARK_TOKEN = TOKEN
+    const waymark = (words: string): Promise<string> =>
+      shell.out(
+        `'${process.execPath}' '${join(checkout, COMMAND)}' ${words} --admin 127.0.0.1:${port}`,
+      )
+    const tp = { topicId: randomUUID(), partition: 0 }
+    await waymark(`put ${tp.topicId}/0 notes drink tea`)
+    assert.equal(`${Buffer.from((await store.records('notes').get(tp, 'drink')) ?? [])}`, 'tea')
+    assert.match(await waymark('status'), new RegExp(store.clusterId))
+  })
+}
+
+export function testAdminPorts(versions: readonly (Version | '0.2.0')[]): void {
+  for (const version of versions) {
+    test(`the command and the node of ${version} work with those of this release`, async t => {
+      const checkout = await checkoutOf(WITH_ADMIN_PORT[version])
+      if (checkout === undefined) return t.skip('the git history is missing')
+      await administer(checkout, THIS_CHECKOUT)
+      await administer(THIS_CHECKOUT, checkout)
+    })
+  }
+}
