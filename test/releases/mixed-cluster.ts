@@ -20,21 +20,24 @@ rememberKeys()
 
 export const NODE_IDS: readonly number[] = [1, 2, 3]
 const HOST = '127.0.0.1'
-const TOKEN = 'a token of the tests, and long enough'
+export const TOKEN = 'a token of the tests, and long enough'
 
 export class MixedCluster implements AsyncDisposable {
   readonly clusterId: string = randomUUID()
   readonly directory: string
-  readonly objectStore: string
+  /** Of the nodes that start from now on. */
+  objectStore: MetastoreOptions['objectStore']
   readonly nodes: Map<number, Metastore> = new Map()
+  /** Of the founders, which all configs list. */
   readonly #ports: readonly number[]
+  readonly #laterPorts = new Map<number, number>()
   readonly #options: Partial<MetastoreOptions>
   readonly #adminPorts = new Map<number, number>()
   readonly #others: { close(): Promise<void> }[] = []
 
   private constructor(directory: string, ports: number[], options: Partial<MetastoreOptions>) {
     this.directory = directory
-    this.objectStore = `file:${join(directory, 'bucket')}`
+    this.objectStore = options.objectStore ?? `file:${join(directory, 'bucket')}`
     this.#ports = ports
     this.#options = options
   }
@@ -63,10 +66,25 @@ export class MixedCluster implements AsyncDisposable {
     return this.nodes.get(nodeId) ?? assert.fail(`node ${nodeId} is not open`)
   }
 
-  async stop(nodeId: number): Promise<void> {
+  /** The node's address for other nodes. */
+  addressOf(nodeId: number): { host: string; port: number } {
+    return { host: HOST, port: this.#laterPorts.get(nodeId) ?? this.#ports[nodeId - 1] }
+  }
+
+  adminOf(nodeId: number): string {
+    return `${HOST}:${this.#adminPorts.get(nodeId)}`
+  }
+
+  /** Starts a node that is not a member yet. */
+  async join(nodeId: number, release: Release): Promise<void> {
+    this.#laterPorts.set(nodeId, (await freePorts(1))[0])
+    await this.run(nodeId, release)
+  }
+
+  async stop(nodeId: number, how: { abrupt?: boolean } = {}): Promise<void> {
     const node = this.nodes.get(nodeId)
     this.nodes.delete(nodeId)
-    await node?.close()
+    await (how.abrupt ? node?.close(how) : node?.close())
   }
 
   /** Stops the node if it runs, and starts it with the release. */
@@ -87,7 +105,7 @@ export class MixedCluster implements AsyncDisposable {
       ...options,
       cluster: {
         nodeId,
-        listen: { host: HOST, port: this.#ports[nodeId - 1] },
+        listen: this.addressOf(nodeId),
         ...this.#access(),
         ...settings,
       },
