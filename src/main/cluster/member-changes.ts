@@ -23,6 +23,9 @@ import type { MemberLists } from './member-lists.ts'
 /** A new voter copies only the log of a shard: all other rows are in the bucket. */
 const CHANGE_TIMEOUT_MS = 300_000
 const PLACE_LOOK_MS = 50
+/** In the errors of calls that no leader has taken, also in those of other nodes. */
+const NOTHING_DONE = 'nothing was done'
+const PARTLY_DONE = 'the change of members may be partly done, so repeat it'
 
 export interface MemberChange {
   readonly added: readonly Member[]
@@ -60,6 +63,8 @@ export class MemberChanges {
   readonly #lists: MemberLists
   readonly #place: Place
   readonly #changes = new Slots(1)
+  /** The change that was asked for last, until it has ended. */
+  #newest: { readonly text: string; readonly made: Promise<void> } | undefined
 
   constructor(context: ClusterContext, lists: MemberLists, place: Place) {
     this.#context = context
@@ -72,7 +77,20 @@ export class MemberChanges {
    * @throws INVALID_REQUEST; UNAVAILABLE when a member that is needed does not answer
    */
   make(change: MemberChange): Promise<void> {
-    return this.#changes.run(() => this.#make(change))
+    const text = JSON.stringify(change)
+    // Another node repeats its request while it waits. The repetition fails with the original,
+    // because its own failure would come too late as well.
+    const original = this.#newest?.text === text ? this.#newest.made : undefined
+    const made = this.#changes
+      .run(async () => {
+        await original
+        await this.#make(change)
+      })
+      .finally(() => {
+        if (this.#newest?.made === made) this.#newest = undefined
+      })
+    this.#newest = { text, made }
+    return made
   }
 
   async #make({ added, removed, replicationFactor }: MemberChange): Promise<void> {
@@ -90,6 +108,8 @@ export class MemberChanges {
     const placing = { ids, voters, seenMs: new Map<number, number>(), isOver: false }
     try {
       await Promise.all(this.#context.shards.map((_, shard) => this.#move(shard, placing)))
+    } catch (error) {
+      throw partlyDone(error)
     } finally {
       placing.isOver = true
     }
@@ -101,19 +121,25 @@ export class MemberChanges {
     const { callTimeoutMs, shards } = this.#context
     const startedMs = clock.monotonicMs()
     let movedMs = startedMs
+    let silent: number[] = []
     while (!placing.isOver) {
       const candidates = this.#candidates(shard, placing)
-      const answer = await this.#place(shard, [placing.voters, ...candidates])
+      const down = candidates.filter(id => id < 0).map(id => -id)
+      // The leader of another shard may be of a release before 0.12.0, which checks no majority.
+      const mayAsk = shard === 0 || 2 * (candidates.length - down.length) > placing.voters
+      const answer = mayAsk ? await this.#place(shard, [placing.voters, ...candidates]) : null
       if (answer === true) return
       // The next leader of shard 0 continues the change.
       if (!shards[0].isLeading || this.#lists.isClosed) throw notLeading(0)
       const now = clock.monotonicMs()
       if (answer === false) movedMs = now
+      silent = Array.isArray(answer) ? stillSilent(silent, answer) : []
       if (now - movedMs > callTimeoutMs) {
-        const down = candidates.filter(id => id < 0).map(id => -id)
+        const missing = silent.length > 0 ? silent : down
         const what = `shard ${shard} needs ${placing.voters} voters, and too many members are down`
-        const advice = 'Start them, or remove them in the same change'
-        throw unavailable(`${what}: node ${down.join(', ')}. ${advice}`)
+        const advice = 'Start them, or remove them first or in the same change'
+        const state = 'The shard keeps its voters, and no member was removed'
+        throw unavailable(`${what}: node ${missing.join(', ')}. ${advice}. ${state}`)
       }
       if (now - startedMs > CHANGE_TIMEOUT_MS) {
         const what = `shard ${shard} did not get its new voters within ${CHANGE_TIMEOUT_MS} ms`
@@ -135,6 +161,19 @@ export class MemberChanges {
       now - (seenMs.get(id) ?? Number.NEGATIVE_INFINITY) > callTimeoutMs
     return candidatesOf(shard, ids, rackOf, isDown).map(id => (isDown(id) ? -id : id))
   }
+}
+
+/** A leader regularly forgets who is active, so one answer may also name working voters. */
+function stillSilent(before: readonly number[], now: number[]): number[] {
+  const both = now.filter(id => before.includes(id))
+  return both.length > 0 ? both : now
+}
+
+/** The error of a change that has begun: "nothing was done" is true only of its last step. */
+export function partlyDone(error: unknown): unknown {
+  if (!(error instanceof MetastoreError) || !error.message.includes(NOTHING_DONE)) return error
+  const { code, message, details } = error
+  return new MetastoreError(code, message.replace(NOTHING_DONE, PARTLY_DONE), { details })
 }
 
 function unavailable(message: string): MetastoreError {

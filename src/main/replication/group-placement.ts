@@ -1,4 +1,9 @@
-/** Takes a group that this node leads to other voters, step by step (placement.ts). */
+/**
+ * Takes a group that this node leads to other voters, step by step (placement.ts).
+ *
+ * Invariant: the voters change only if a majority of the next ones has just acknowledged an entry.
+ * The old majority alone can commit the change, but without the new one nobody could undo it.
+ */
 import type { ConfigChange } from '../../codec/raft/config-change.ts'
 import type { RaftGroup } from '../raft/raft-group.ts'
 import { LAG_MS_MAX, nextVoters, placementStep } from './placement.ts'
@@ -14,23 +19,30 @@ export interface GroupPlacementOptions {
   readonly propose: (change: ConfigChange) => boolean
 }
 
+/**
+ * Whether the group has its voters. Undefined: too many candidates are down. A list: the next
+ * voters lack a majority, because these have not acknowledged an entry yet.
+ */
+export type Placed = boolean | undefined | number[]
+
+const NO_PROPOSAL = { term: -1, index: 0, endsMs: Number.NEGATIVE_INFINITY }
+
 export class GroupPlacement {
   readonly #options: GroupPlacementOptions
   /** The void change behind the last placement; see #isSealed(). */
   #seal: { readonly term: number; readonly index: number } | undefined
   /** See #goal(). */
   #round = { index: 0, endsMs: Number.NEGATIVE_INFINITY }
+  /** The newest entry of the placement under way. It shows who was alive after its start. */
+  #proposal = NO_PROPOSAL
 
   constructor(options: GroupPlacementOptions) {
     this.#options = options
   }
 
-  /**
-   * Makes the next step to other voters (nextVoters()).
-   * @returns whether it was the last one; undefined when too many candidates are down
-   */
-  step(count: number, candidates: readonly number[]): boolean | undefined {
-    const { core, propose } = this.#options
+  /** Makes the next step to other voters (nextVoters()). */
+  step(count: number, candidates: readonly number[]): Placed {
+    const { core, propose, now } = this.#options
     const { configuration, progress, applied } = core.status()
     // A transfer refuses the end of a joint configuration. If the transfer fails, the core retries
     // only after its next entry, which an idle group never gets.
@@ -45,10 +57,38 @@ export class GroupPlacement {
       return known?.isActive === true ? known.match : 0
     }
     const step = placementStep(configuration, voters, this.#goal(), matchOf)
-    if (step === 'done') return this.#isSealed()
+    if (step === 'done') {
+      this.#proposal = NO_PROPOSAL
+      return this.#isSealed()
+    }
     this.#seal = undefined
-    if (step !== 'wait') propose(step)
+    if (step === 'wait') return false
+    if (step.changes[0].operation === 'learner') return this.#propose(step)
+    const { term, index, endsMs } = this.#proposal
+    if (term !== core.term || now() >= endsMs) return this.#propose(this.#voidChange)
+    // A slow voter may take as long as the steps keep coming.
+    this.#proposal = { term, index, endsMs: this.#roundEndMs }
+    const silent = voters.filter(member => matchOf(member) < index)
+    if (2 * silent.length >= voters.length) return silent
+    return applied < index ? false : this.#propose(step)
+  }
+
+  #propose(change: ConfigChange): false {
+    const { core, propose } = this.#options
+    if (propose(change)) {
+      this.#proposal = { term: core.term, index: core.lastIndex, endsMs: this.#roundEndMs }
+    }
     return false
+  }
+
+  get #voidChange(): ConfigChange {
+    return { transition: 'auto', changes: [{ operation: 'update', member: this.#options.nodeId }] }
+  }
+
+  /** The end of a round that begins now. */
+  get #roundEndMs(): number {
+    const { now, electionTimeoutMs } = this.#options
+    return now() + Math.max(electionTimeoutMs, LAG_MS_MAX)
   }
 
   /**
@@ -56,12 +96,9 @@ export class GroupPlacement {
    * it gets rounds of a fixed length, for the entries of their beginning (dissertation 4.2.1).
    */
   #goal(): number {
-    const { core, now, electionTimeoutMs } = this.#options
+    const { core, now } = this.#options
     if (now() >= this.#round.endsMs) {
-      this.#round = {
-        index: core.lastIndex,
-        endsMs: now() + Math.max(electionTimeoutMs, LAG_MS_MAX),
-      }
+      this.#round = { index: core.lastIndex, endsMs: this.#roundEndMs }
     }
     return this.#round.index
   }
@@ -71,12 +108,9 @@ export class GroupPlacement {
    * and may ask removed members for votes. A void change behind it says so (log-storage.ts).
    */
   #isSealed(): boolean {
-    const { nodeId, core, appliedIndex, propose } = this.#options
+    const { core, appliedIndex, propose } = this.#options
     if (this.#seal?.term === core.term) return appliedIndex() >= this.#seal.index
-    const changes = [{ operation: 'update', member: nodeId } as const]
-    if (propose({ transition: 'auto', changes })) {
-      this.#seal = { term: core.term, index: core.lastIndex }
-    }
+    if (propose(this.#voidChange)) this.#seal = { term: core.term, index: core.lastIndex }
     return false
   }
 }

@@ -143,3 +143,23 @@ test('a change that removes all members, or is malformed, is refused', async () 
     assert.throws(() => decodeChange(json), { code: 'INVALID_REQUEST' })
   }
 })
+
+test('beside a majority that is down, no other leader is asked, because an older one would obey', async () => {
+  const world = new World()
+  world.down.add(3)
+  world.answer = [3]
+  await assert.rejects(world.make({ removed: [2] }), { message: /down: node 3\./ })
+  assert.deepEqual(new Set(world.placed), new Set(['shard 0: 2 of 1,-3']))
+})
+
+test('a repeated request fails with its original, and a later one is tried anew', async () => {
+  const world = new World()
+  world.down.add(4)
+  const both = [1, 2].map(() => world.make({ added: [member(4)] }).catch(error => error))
+  const [original, repeated] = await Promise.all(both)
+  assert.equal(original.code, 'UNAVAILABLE')
+  assert.equal(repeated, original)
+  world.down.clear()
+  await world.make({ added: [member(4)] })
+  assert.deepEqual(world.members, [1, 2, 3, 4])
+})

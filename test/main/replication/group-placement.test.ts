@@ -1,6 +1,7 @@
 /**
  * Goal: a learner becomes a voter under load if it keeps up, however many entries are on their way.
  * An idle group gets its new voters although a leadership transfer fails meanwhile.
+ * The voters change only if a majority of the next ones has just acknowledged an entry.
  * Method: a made-up group, whose log grows by ten entries a millisecond; a small cluster.
  */
 import assert from 'node:assert/strict'
@@ -65,3 +66,57 @@ for (const ending of ['times out', 'is cancelled']) {
     assert.equal(core.lastIndex, lastIndex + 2, 'one entry ends it, and one seals it')
   })
 }
+
+/** Node 1 leads a small cluster. step() also does all the work that follows. */
+function placing(size: number) {
+  const cluster = new SmallCluster(size)
+  cluster.elect(1)
+  const core = cluster.group(1)
+  const time = { nowMs: 0 }
+  const placement = new GroupPlacement({
+    ...{ nodeId: 1, core, electionTimeoutMs: 1000, now: () => time.nowMs },
+    appliedIndex: () => core.status().applied,
+    propose: change => core.proposeChange(change),
+  })
+  const step = (target: number[]): unknown => {
+    const placed = placement.step(target.length, target)
+    cluster.settle()
+    return placed
+  }
+  return { cluster, core, time, step }
+}
+
+for (const [size, target, silent] of [
+  [3, [1, 3], [3]],
+  [3, [3], [3]],
+  [5, [1, 3, 4, 5], [4, 5]],
+] as [number, number[], number[]][]) {
+  test(`${size} voters do not become ${target} while ${silent} is silent`, () => {
+    const { cluster, core, time, step } = placing(size)
+    const { lastIndex } = core
+    for (const id of silent) cluster.cut.add(id)
+    step(target)
+    for (; time.nowMs < 5000; time.nowMs += 50) assert.deepEqual(step(target), silent)
+    assert.equal(core.status().configuration.voters.length, size)
+    assert.equal(core.lastIndex, lastIndex + 1, 'one entry asks them, however long they take')
+    cluster.cut.clear()
+    cluster.tick(1, 1)
+    cluster.settle()
+    step(target)
+    assert.deepEqual(core.status().configuration.voters, target)
+  })
+}
+
+test('an acknowledgement from an earlier attempt or change does not count', () => {
+  const { cluster, core, time, step } = placing(4)
+  step([1, 2])
+  time.nowMs += 1000
+  cluster.cut.add(2)
+  assert.deepEqual([step([1, 2]), step([1, 2])], [false, [2]])
+  cluster.cut.clear()
+  cluster.tick(1, 1)
+  while (step([1, 2, 3]) !== true) time.nowMs++
+  cluster.cut.add(3)
+  assert.deepEqual([step([1, 3]), step([1, 3])], [false, [3]])
+  assert.deepEqual(core.status().configuration.voters, [1, 2, 3])
+})
