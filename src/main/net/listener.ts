@@ -6,7 +6,8 @@
 import { once } from 'node:events'
 import type { Server, Socket } from 'node:net'
 import type { NetContext } from './context.ts'
-import { exchangeHellos, type Greeted } from './handshake.ts'
+import { dialMember } from './dial.ts'
+import { exchangeHellos, type Greeted, hasSameId } from './handshake.ts'
 import type { Refusal } from './incidents.ts'
 import { addressText, type PeerAddress } from './options.ts'
 
@@ -26,6 +27,8 @@ export class Listener {
   readonly #server: Server
   /** By socket, oldest first. With TLS, it is the socket below. */
   readonly #strangers = new Map<Socket, Stranger>()
+  /** The attempts of whyNotAt() under way. */
+  readonly #ownDials = new Set<Socket>()
 
   private constructor(context: NetContext, onMember: MemberArrival) {
     this.#context = context
@@ -56,8 +59,21 @@ export class Listener {
     return typeof address === 'object' && address !== null ? address.port : 0
   }
 
+  /** See Transport.whyNotAt(). A node refuses its own hello, and that shows who listens. */
+  whyNotAt(address: PeerAddress): Promise<string | undefined> {
+    const { nodeId } = this.#context.identity
+    return new Promise(resolve => {
+      const socket = dialMember(this.#context, nodeId, address, greeting => {
+        this.#ownDials.delete(socket)
+        resolve('why' in greeting && greeting.why !== hasSameId(nodeId) ? greeting.why : undefined)
+      })
+      this.#ownDials.add(socket)
+    })
+  }
+
   /** Closes strangers. Resolves when the connections of members have ended too. */
   close(): Promise<void> {
+    for (const socket of this.#ownDials) socket.destroy()
     for (const raw of [...this.#strangers.keys()]) {
       this.#forget(raw)
       raw.destroy()
@@ -110,7 +126,9 @@ export class Listener {
   #refuse(raw: Socket, refusal: Refusal, why: string): void {
     const stranger = this.#forget(raw)
     if (stranger === undefined) return
-    this.#context.incidents.count(refusal, { address: stranger.address, why })
+    const { incidents, identity } = this.#context
+    const isOwn = this.#ownDials.size > 0 && why === hasSameId(identity.nodeId)
+    if (!isOwn) incidents.count(refusal, { address: stranger.address, why })
     raw.destroy()
   }
 
