@@ -20,6 +20,7 @@ import { ISOLATION_MUTANTS } from './rules/isolation.ts'
 import { LEADERLESS_MUTANTS } from './rules/leaderless.ts'
 import { LEADERLESS_MAINTENANCE_MUTANTS } from './rules/leaderless-maintenance.ts'
 import { LEADERLESS_READ_MUTANTS } from './rules/leaderless-reads.ts'
+import { MEMBER_MUTANTS } from './rules/members.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { PLAN_MUTANTS } from './rules/plans.ts'
@@ -50,6 +51,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...UPGRADE_MUTANTS,
   ...SPLIT_MUTANTS,
   ...STATELESS_MUTANTS,
+  ...MEMBER_MUTANTS,
   ...MISS_MUTANTS,
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,

@@ -301,8 +301,9 @@ export class RecordStore {
    * changes: nothing is missed, and a change may come twice. A change comes when reads on this node
    * see it, whichever node leads.
    *
-   * The loop gets UNAVAILABLE when its reader is 16 MiB behind, when this node was disconnected for
-   * a long time, or when the shard has moved to other nodes: read again, and start a new watch.
+   * The loop gets UNAVAILABLE when its reader is 16 MiB behind, when the shard has moved to other
+   * nodes, or when this node was disconnected for a long time: read again, and start a new watch. A
+   * node that hears no leader ends its watches after 10 s, or ten election timeouts if longer.
    * Leaving the loop ends the watch, as do return(), the signal (AbortError) and close() (CLOSED).
    * On an attached thread, the call blocks until the owner has begun the watch.
    * @throws INVALID_REQUEST, also on a read replica; UNAVAILABLE when this node has no replica of
