@@ -68,6 +68,10 @@ test('a broker does not start with a file that lets nobody in', async () => {
     [setOf({ ...KEY.jwk, x: 'AAAA' }), /has no whole public key/],
     [setOf({ ...KEY.jwk, use: 'enc' }), /has no whole public key/],
     [setOf(new SigningKey('RS256', 1024).jwk), /has no whole public key/],
+    [
+      setOf({ ...KEY.jwk, kid: 'a', use: 'sign' }),
+      /keys\[0\] \(kid "a"\) has "use": "sign", which/,
+    ],
     [setOf(KEY.privateKey.export({ format: 'jwk' })), /has a private key/],
     [withOAuth({ jwksUrl: 'https://127.0.0.1:1', caFile: fileOf('a') }), /caFile has no certif/],
     [

@@ -14,6 +14,7 @@ const TOKEN_FILE = 'oauth.jwksTokenFile'
 const ADVICE = 'check the path'
 /** RFC 7518 forbids shorter keys, and jose refuses them. */
 const RSA_BITS_MIN = 2048
+const NAMED_KEYS_MAX = 5
 
 /** @throws MetastoreError INVALID_REQUEST, which quotes nothing of the bytes */
 export function keySetOf(bytes: Buffer, name: string): KeySet {
@@ -65,18 +66,27 @@ function expectPublicKeys({ keys }: KeySet): void {
   if (keys.some(key => key.d !== undefined)) {
     throw invalid(`${KEYS_FILE} has a private key; give the broker only the public ones`)
   }
-  if (keys.some(checksSignatures)) return
+  const flaws = keys.map(flawOf)
+  if (flaws.includes(undefined)) return
   const kinds = `RSA from ${RSA_BITS_MIN} bits on, EC or Ed25519`
-  throw invalid(`${KEYS_FILE} has no whole public key for signatures: ${kinds}`)
+  const named = flaws.slice(0, NAMED_KEYS_MAX).map((flaw, i) => `. ${nameOf(keys[i], i)} ${flaw}`)
+  throw invalid(`${KEYS_FILE} has no whole public key for signatures: ${kinds}${named.join('')}`)
 }
 
-function checksSignatures(key: JsonWebKey): boolean {
-  if (key.use !== undefined && key.use !== 'sig') return false
+function nameOf({ kid }: JsonWebKey, index: number): string {
+  return typeof kid === 'string' ? `keys[${index}] (kid ${JSON.stringify(kid)})` : `keys[${index}]`
+}
+
+/** Why a key checks no signatures; undefined if it does. */
+function flawOf(key: JsonWebKey): string | undefined {
+  if (key.use !== undefined && key.use !== 'sig') {
+    return `has "use": ${JSON.stringify(key.use)}, which must be "sig" or be left out`
+  }
   try {
-    const details = createPublicKey({ key, format: 'jwk' }).asymmetricKeyDetails
-    return (details?.modulusLength ?? RSA_BITS_MIN) >= RSA_BITS_MIN
+    const bits = createPublicKey({ key, format: 'jwk' }).asymmetricKeyDetails?.modulusLength
+    return bits !== undefined && bits < RSA_BITS_MIN ? `has only ${bits} bits` : undefined
   } catch {
     // A set may have keys of kinds that its reader does not know.
-    return false
+    return 'has another "kty" or "crv", or a missing or damaged field'
   }
 }
