@@ -86,9 +86,9 @@ export function mixText(mix: Readonly<Record<string, number>>): string {
 
 /** @param text the metrics of one or more nodes, in the format of Prometheus */
 export function mixOfMetrics(text: string): MeasuredMix {
-  const rows = countsByCall(text, 'waymark_call_rows_total')
+  const rows = countsBy('call', text, 'waymark_call_rows_total')
   const kinds = Object.entries(CALL_KINDS) as [CallKind, readonly string[]][]
-  const calls = countsByCall(text, 'waymark_calls_total')
+  const calls = countsBy('call', text, 'waymark_calls_total')
   const mix: Mix = {}
   const leftOut: Record<string, number> = {}
   const withoutRows: string[] = []
@@ -99,11 +99,20 @@ export function mixOfMetrics(text: string): MeasuredMix {
     else if (!IMPLIED.includes(call)) leftOut[call] = count
     if (BATCHES.includes(call) && !rows.has(call)) withoutRows.push(call)
   }
+  if (mix.fetch) mix.fetch -= startOffsetReadsOf(text, calls)
+  if ((mix.fetch ?? 0) <= 0) delete mix.fetch
   if (mix.append) mix.append = objectsOf(calls, mix.append)
   const appended = rows.get('append')
   const batches = mix.append && appended && Math.max(1, Math.round(appended / mix.append))
   const sharedObjects = 'append' in mix && SHARED_IDS.some(call => calls.has(call))
   return { mix, leftOut, withoutRows, batches, sharedObjects }
+}
+
+/** After each commit, a LeaderlessLog reads the start offsets with planFetch(). */
+function startOffsetReadsOf(text: string, calls: ReadonlyMap<string, number>): number {
+  const steps = countsBy('step', text, 'waymark_broker_write_step_duration_seconds_count')
+  // The log counts from its start, and the store only from its first metrics() on.
+  return Math.min(steps.get('commit') ?? 0, calls.get('append') ?? 0)
 }
 
 /** A broker may append a shared object in one call for each shard, as LeaderlessLog does. */
@@ -112,13 +121,13 @@ function objectsOf(calls: ReadonlyMap<string, number>, appends: number): number 
   return Math.min(appends, calls.get('newSharedObjectId') ?? appends)
 }
 
-/** The sums above 0 of a metric's series, by the label `call`. */
-function countsByCall(text: string, metric: string): Map<string, number> {
-  const series = String.raw`^[ \t]*${metric}\{.*\bcall="([^"]+)".*\}[ \t]+(\S+)`
+/** The sums above 0 of a metric's series, by the values of a label. */
+function countsBy(label: string, text: string, metric: string): Map<string, number> {
+  const series = String.raw`^[ \t]*${metric}\{.*\b${label}="([^"]+)".*\}[ \t]+(\S+)`
   const counts = new Map<string, number>()
-  for (const [, call, value] of text.matchAll(new RegExp(series, 'gm'))) {
+  for (const [, name, value] of text.matchAll(new RegExp(series, 'gm'))) {
     const count = Number(value)
-    if (count > 0 && Number.isFinite(count)) counts.set(call, (counts.get(call) ?? 0) + count)
+    if (count > 0 && Number.isFinite(count)) counts.set(name, (counts.get(name) ?? 0) + count)
   }
   return counts
 }
