@@ -1,0 +1,198 @@
+/** A bucket in memory behind a link that can be thin, far or throttled. It runs on any clock. */
+import { MetastoreError } from '../../../src/codec/errors.ts'
+import type {
+  CallOptions,
+  GetOptions,
+  ListOptions,
+  ObjectInfo,
+  ObjectPage,
+  ObjectStore,
+  PutAnswer,
+  PutOptions,
+} from '../../../src/shared/bucket/object-store.ts'
+import { clock, sleep } from '../../../src/shared/clock.ts'
+
+const STEP_MS = 20
+/** A client learns of progress when a socket's buffer has moved. */
+const PROGRESS_BYTES = 16 * 1024
+
+export interface Link {
+  /** The transfers of each direction share this bandwidth evenly. */
+  readonly linkMBs: number
+  /** Further requests get 503 SlowDown. A refused PUT has sent its body. */
+  readonly requestsPerS: number
+  readonly putMs: number
+  /** Also for HEAD, LIST and DELETE. */
+  readonly getMs: number
+  /** The first of so many objects of records takes `slowMs`, also in a hedged request. 0: none. */
+  readonly slowEvery: number
+  readonly slowMs: number
+}
+
+export const FREE_LINK: Link = {
+  ...{ linkMBs: Number.POSITIVE_INFINITY, requestsPerS: Number.POSITIVE_INFINITY },
+  ...{ putMs: 0, getMs: 0, slowEvery: 0, slowMs: 0 },
+}
+
+interface Transfer {
+  leftBytes: number
+  unreportedBytes: number
+  readonly onProgress: (() => void) | undefined
+  readonly done: () => void
+}
+
+class Direction {
+  movedBytes = 0
+  readonly #transfers = new Set<Transfer>()
+  readonly #bytesPerMs: () => number
+  #isMoving = false
+
+  constructor(bytesPerMs: () => number) {
+    this.#bytesPerMs = bytesPerMs
+  }
+
+  async carry(sizeBytes: number, { signal, onProgress }: CallOptions): Promise<void> {
+    signal?.throwIfAborted()
+    if (this.#bytesPerMs() === Number.POSITIVE_INFINITY) {
+      this.movedBytes += sizeBytes
+      return
+    }
+    await new Promise<void>((resolve, reject) => {
+      const abort = (): void => {
+        this.#transfers.delete(transfer)
+        reject(signal?.reason)
+      }
+      const done = (): void => {
+        signal?.removeEventListener('abort', abort)
+        resolve()
+      }
+      const transfer = { leftBytes: sizeBytes, unreportedBytes: 0, onProgress, done }
+      signal?.addEventListener('abort', abort, { once: true })
+      this.#transfers.add(transfer)
+      if (!this.#isMoving) void this.#move()
+    })
+  }
+
+  async #move(): Promise<void> {
+    this.#isMoving = true
+    for (let sinceMs = clock.monotonicMs(); this.#transfers.size > 0; ) {
+      await sleep(STEP_MS)
+      const elapsedMs = clock.monotonicMs() - sinceMs
+      sinceMs += elapsedMs
+      this.#share(elapsedMs * this.#bytesPerMs())
+    }
+    this.#isMoving = false
+  }
+
+  /** The smallest transfers come first, so the others get what those leave. */
+  #share(budgetBytes: number): void {
+    const all = [...this.#transfers].sort((a, b) => a.leftBytes - b.leftBytes)
+    for (const [i, transfer] of all.entries()) {
+      const bytes = Math.min(transfer.leftBytes, budgetBytes / (all.length - i))
+      budgetBytes -= bytes
+      this.movedBytes += bytes
+      transfer.leftBytes -= bytes
+      transfer.unreportedBytes += bytes
+      if (transfer.leftBytes <= 0) {
+        this.#transfers.delete(transfer)
+        transfer.done()
+      } else if (transfer.unreportedBytes >= PROGRESS_BYTES) {
+        transfer.unreportedBytes = 0
+        transfer.onProgress?.()
+      }
+    }
+  }
+}
+
+export class LinkBucket implements ObjectStore {
+  link: Link = FREE_LINK
+  /** The bytes of all objects that are in memory. */
+  storedBytes = 0
+  readonly #store: ObjectStore
+  readonly #up = new Direction(() => 1000 * this.link.linkMBs)
+  readonly #down = new Direction(() => 1000 * this.link.linkMBs)
+  readonly #counts = { requests: 0, puts: 0, gets: 0, slowDowns: 0 }
+  /** When each object of records can be stored at the earliest, while some are slow. */
+  readonly #slowUntil = new Map<string, number>()
+  #tokens = 0
+  #tokensAt = 0
+
+  constructor(store: ObjectStore) {
+    this.#store = store
+  }
+
+  /** Since the start. `puts` and `gets` count only those of records. */
+  get counts(): Record<'requests' | 'puts' | 'gets' | 'slowDowns' | 'upMB' | 'downMB', number> {
+    return { ...this.#counts, upMB: this.#up.movedBytes / 1e6, downMB: this.#down.movedBytes / 1e6 }
+  }
+
+  async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
+    if (hasRecords(key)) {
+      this.#counts.puts++
+      await this.#straggle(key, options)
+    }
+    await this.#up.carry(body.length, options)
+    await this.#request(this.link.putMs, options)
+    const answer = await this.#store.put(key, body, options)
+    if (answer === 'created') this.storedBytes += body.length
+    return answer
+  }
+
+  async get(key: string, options: GetOptions = {}): Promise<Uint8Array | null> {
+    if (hasRecords(key)) this.#counts.gets++
+    await this.#request(this.link.getMs, options)
+    const bytes = await this.#store.get(key, options)
+    if (bytes !== null) await this.#down.carry(bytes.length, options)
+    return bytes
+  }
+
+  async head(key: string, options: CallOptions = {}): Promise<ObjectInfo | null> {
+    await this.#request(this.link.getMs, options)
+    return await this.#store.head(key, options)
+  }
+
+  async list(prefix: string, options: ListOptions = {}): Promise<ObjectPage> {
+    await this.#request(this.link.getMs, options)
+    return await this.#store.list(prefix, options)
+  }
+
+  async delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
+    await this.#request(this.link.getMs, options)
+    for (const key of keys) this.storedBytes -= (await this.#store.head(key))?.sizeBytes ?? 0
+    await this.#store.delete(keys, options)
+  }
+
+  async #straggle(key: string, { signal }: CallOptions): Promise<void> {
+    const { slowEvery, slowMs } = this.link
+    if (slowEvery === 0) return
+    const nowMs = clock.monotonicMs()
+    const isSlow = this.#slowUntil.size % slowEvery === 0
+    const untilMs = this.#slowUntil.get(key) ?? (isSlow ? nowMs + slowMs : 0)
+    this.#slowUntil.set(key, untilMs)
+    if (untilMs > nowMs) await sleep(untilMs - nowMs, { signal })
+  }
+
+  /** The limit is a token bucket that saves up a quarter of a second, or two requests. */
+  async #request(latencyMs: number, { signal }: CallOptions): Promise<void> {
+    const { requestsPerS } = this.link
+    const nowMs = clock.monotonicMs()
+    this.#counts.requests++
+    let isRefused = false
+    if (requestsPerS < Number.POSITIVE_INFINITY) {
+      const earned = ((nowMs - this.#tokensAt) * requestsPerS) / 1000
+      this.#tokens = Math.min(Math.max(2, requestsPerS / 4), this.#tokens + earned)
+      this.#tokensAt = nowMs
+      isRefused = this.#tokens < 1
+      if (isRefused) this.#counts.slowDowns++
+      else this.#tokens--
+    }
+    if (latencyMs > 0) await sleep(latencyMs, { signal })
+    if (!isRefused) return
+    const details = { status: 503, code: 'SlowDown' }
+    throw new MetastoreError('UNAVAILABLE', '503 SlowDown', { details })
+  }
+}
+
+function hasRecords(key: string): boolean {
+  return key.includes('object/')
+}
