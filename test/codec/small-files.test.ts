@@ -102,6 +102,19 @@ test('a claim and node.json have their golden text, and nothing else is taken fo
   assert.deepEqual(decodeNode(encodeNode(closed), 'the/file'), closed)
 })
 
+test('the fields that a close adds to node.json have their golden text', () => {
+  const floors = [{ shard: 1, sequence: 9, epoch: 3, version: 2 }]
+  const closed: NodeFile = { ...NODE, hasNote: true, lastManifest: 'm', lastTail: 't', floors }
+  const added =
+    ',"hasNote":true,"lastManifest":"m","lastTail":"t",' +
+    '"floors":[{"shard":1,"sequence":9,"epoch":3,"version":2}]'
+  const [fields] = NODE_TEXT.split(',"checksum"')
+  assert.equal(text(encodeNode(closed)).split(',"checksum"')[0], fields + added)
+  assert.deepEqual(decodeNode(encodeNode(closed), 'the/file'), closed)
+  const bad = { ...JSON.parse(NODE_TEXT), floors: [{ shard: 1 }] }
+  refusesFile(decodeNode, sealed(bad))
+})
+
 test("a checkpoint's name cannot change the meaning of its key", () => {
   for (const name of ['a', 'before-upgrade_3.1', 'x'.repeat(128)]) assert.ok(isCheckpointName(name))
   for (const name of ['', '.', '..', 'a/b', '-a', 'x'.repeat(129), 'a b', 'ä', 3, null]) {

@@ -43,6 +43,8 @@ export interface ManifestName {
   version: number
 }
 
+type ManifestOrder = Pick<ManifestName, 'epoch' | 'version'>
+
 export interface Manifest {
   clusterId: string
   /** UUID of the shard. */
@@ -148,8 +150,13 @@ export function manifestName({ shard, epoch, version }: ManifestName): ManifestN
 }
 
 /** The newer manifest has the greater epoch or, in the same epoch, the greater version. */
-export function isNewerManifest(a: ManifestName, b: ManifestName): boolean {
+export function isNewerManifest(a: ManifestOrder, b: ManifestOrder): boolean {
   return a.epoch > b.epoch || (a.epoch === b.epoch && a.version > b.version)
+}
+
+/** Whether `name` is `goal` or newer. */
+export function isReached(name: ManifestOrder | null, goal: ManifestOrder): boolean {
+  return name !== null && !isNewerManifest(goal, name)
 }
 
 /** Sorted runs, newest first: each table of level 0, then all tables of a deeper level together. */

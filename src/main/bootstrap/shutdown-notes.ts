@@ -1,7 +1,8 @@
 /**
  * Shows from the bucket alone that a stopped cluster has acknowledged no write after a sequence.
- * A row cannot say so, because the last members stop without a majority. So from data format 5 on,
- * each node that shuts down gracefully adds a note to its claim. Its next opening removes it.
+ * A row cannot say so, because the last members stop without a majority. So each member that shuts
+ * down gracefully adds a note to its claim, and from data format 5 on also a cluster of one. Its
+ * next opening removes the note.
  *
  * The greatest sequence in the notes covers all acknowledged writes of a shard, if
  *  1. every member that its last noted leader knew has a note, so none runs or has crashed, and

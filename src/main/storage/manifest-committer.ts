@@ -171,6 +171,7 @@ export class ManifestCommitter {
       await claim.check()
       await io.run(move)
     }
+    if (manifest.epoch === this.tenure.term) claim.noteManifest?.(manifestKey(manifest))
     this.#announced = manifest
     this.#announcedAt = clock.monotonicMs()
     log.cut(this.#shard.number, manifest.lastIndex)

@@ -19,6 +19,7 @@
  * when the pointer names it, because a restore would not find it earlier.
  */
 
+import { tailKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TailName } from '../../codec/bucket/tail.ts'
 import { ByteReader } from '../../codec/bytes.ts'
 import { lastSequenceOf, readBatchHeader } from '../../codec/row-batch.ts'
@@ -219,7 +220,10 @@ export class TailShipper {
       this.#beginAgain()
       return { sizeBytes: 0, hasMore: true }
     }
-    if (sizeBytes > 0) this.#previous = { ...this.#origin, first, last: sequence }
+    if (sizeBytes > 0) {
+      this.#previous = { ...this.#origin, first, last: sequence }
+      this.#context.claim.noteTail?.(tailKey(this.#previous))
+    }
     // Meanwhile a flush may have passed these positions.
     this.#index = Math.max(this.#index, index)
     this.#sequence = Math.max(this.#sequence, sequence)
