@@ -12,7 +12,7 @@ import { quietLogger } from './base/deletions.ts'
 import { Broker } from './node/broker.ts'
 import type { BrokerOptions } from './options/broker-options.ts'
 import { commandOptions, type Flags } from './options/command-options.ts'
-import { restoreCommand, retireCommand } from './restore/commands.ts'
+import { type RetireFlags, restoreCommand, retireCommand, type Warn } from './restore/commands.ts'
 
 const EXIT_CODE = { ended: 0, failed: 1, wrongUse: 2 } as const
 
@@ -56,9 +56,10 @@ program
     'the source or copy of a restore, whose brokers have stopped permanently',
   )
   .option('--cancel', 'undo the retirement, within garbageDelayMs')
-  .option('--force', 'give up what the source of a split has written since its dump')
-  .action((clusterId: string, flags: { cancel?: true; force?: true }) =>
-    execute(options => retireCommand(options, clusterId, flags)),
+  .option('--force', 'give up the writes that the source has taken since it was copied')
+  .addOption(new Option('--dry-run', 'only say what would be lost').conflicts('cancel'))
+  .action((clusterId: string, flags: RetireFlags) =>
+    execute((options, warn) => retireCommand(options, clusterId, flags, warn)),
   )
 // Only a result that cannot be written is a failure: print() sees to that.
 for (const output of [process.stdout, process.stderr]) output.on('error', () => {})
@@ -83,7 +84,9 @@ function parseDirectory(text: string): string {
  * Ends the process.
  * @param task is done instead of serving, and resolves with what to print
  */
-async function execute(task?: (options: BrokerOptions) => Promise<string>): Promise<void> {
+async function execute(
+  task?: (options: BrokerOptions, warn: Warn) => Promise<string>,
+): Promise<void> {
   const flags = program.opts<Flags & { check?: true; logLevel?: (typeof LOG_LEVELS)[number] }>()
   const { exitAfterLog, printable, printableJson, streamLogger } = await configReader()
   const tell = (message: string): void => {
@@ -99,7 +102,7 @@ async function execute(task?: (options: BrokerOptions) => Promise<string>): Prom
   try {
     const options = await commandOptions(flags, logger, warn)
     if (flags.check) await print(`${printable(flags.config ?? 'The default')} is valid.`)
-    else if (task !== undefined) await print(printableJson(await task(options)))
+    else if (task !== undefined) await print(printableJson(await task(options, warn)))
     else await run(options, flags.config, logger)
     exitAfterLog(EXIT_CODE.ended)
   } catch (error) {

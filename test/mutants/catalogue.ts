@@ -27,6 +27,7 @@ import { PLAN_MUTANTS } from './rules/plans.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
+import { RETIREMENT_MUTANTS } from './rules/retirements.ts'
 import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
@@ -50,6 +51,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...SPLIT_MUTANTS,
+  ...RETIREMENT_MUTANTS,
   ...STATELESS_MUTANTS,
   ...MEMBER_MUTANTS,
   ...MISS_MUTANTS,

@@ -5,6 +5,14 @@ import type { BrokerOptions } from '../options/broker-options.ts'
 import { adviceOn, type BrokerRestoreReport } from './report.ts'
 import { restoreData } from './restore.ts'
 
+export interface RetireFlags {
+  cancel?: true
+  force?: true
+  dryRun?: true
+}
+
+export type Warn = (message: string) => void
+
 export async function restoreCommand(
   options: BrokerOptions,
   flags: RestoreFlags & { json?: true },
@@ -43,14 +51,17 @@ function lossesOf(
 export async function retireCommand(
   options: BrokerOptions,
   clusterId: string,
-  flags: { cancel?: true; force?: true },
+  flags: RetireFlags,
+  warn: Warn = message => options.logger?.warn({ clusterId }, message),
 ): Promise<string> {
   const metastore = options.metastore as MetastoreOptions
   if (flags.cancel) {
     await Metastore.cancelRetirement(metastore, clusterId)
     return `Cancelled the retirement of cluster ${clusterId}.`
   }
-  const left = await Metastore.retire(metastore, clusterId, { force: flags.force === true })
+  const { retireAsCommand } = await bucketCommands()
+  const left = await retireAsCommand(metastore, clusterId, flags, warn)
+  if (flags.dryRun) return `Would retire cluster ${clusterId}.`
   return [`Retired cluster ${clusterId}.`, ...noteOf(adviceOn(left))].join('\n')
 }
 

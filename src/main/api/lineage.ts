@@ -13,7 +13,8 @@ import { isFormat1Error } from '../../codec/files/format-1.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { checkUuid } from '../base/checks.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
-import { checkRetirement } from '../bootstrap/origin-checks.ts'
+import { unfinishedLoads } from '../bootstrap/load-marks.ts'
+import { checkRetirement, type RetirementMode } from '../bootstrap/origin-checks.ts'
 import { clusterIdsIn, readCluster, readIdentity } from '../bootstrap/read-cluster.ts'
 import { cancelRetirement, type Obstacle, obstacleTo, retire } from '../bootstrap/retirement.ts'
 import { abandonLoads } from '../bootstrap/unfinished-creation.ts'
@@ -72,7 +73,7 @@ export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> 
 export async function retireRelative(
   options: CheckedOptions,
   id: string,
-  isForced: boolean,
+  mode: RetirementMode,
 ): Promise<string[]> {
   const { dataDir, logger } = options
   checkUuid(id, 'clusterId')
@@ -82,7 +83,10 @@ export async function retireRelative(
     throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
   }
   return await withIoPool(options.objectStore, async io => {
-    if (await abandonLoads(io, id)) return own === undefined ? [] : await relativesIn(io, own)
+    const isUnfinished = mode.isDryRun
+      ? (await unfinishedLoads(io, id)).length > 0
+      : await abandonLoads(io, id)
+    if (isUnfinished) return own === undefined ? [] : await relativesIn(io, own)
     if (own === undefined) throw noCluster(dataDir)
     await readCluster(io, own.clusterId, "the dataDir's cluster")
     const relatives = await relativesIn(io, own)
@@ -97,8 +101,9 @@ export async function retireRelative(
     })
     // This throws for a cluster that only counts as a relative because its origin is unreadable.
     if (cluster) await readOrigin(bucketOf(io), cluster.shards[0])
-    if (cluster) await checkRetirement(io, own, cluster, { isForced, logger })
-    await retire(io, id, cluster?.shards, lineageOf(await readOrigin(bucketOf(io), own.shards[0])))
+    if (cluster) await checkRetirement(io, own, cluster, { ...mode, logger })
+    const family = lineageOf(await readOrigin(bucketOf(io), own.shards[0]))
+    if (!mode.isDryRun) await retire(io, id, cluster?.shards, family)
     return relatives.filter(other => other !== id)
   })
 }

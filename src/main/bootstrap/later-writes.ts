@@ -1,31 +1,32 @@
 /**
- * Finds what the source of a split has written since its dump. The load, each start of the new
- * cluster and the source's retirement ask, because the source can be started again at any time.
+ * Finds what a cluster has written since its history has parted from a relative's or a dump's.
+ * Loads, restores, retirements and each start of a split ask, because a cluster can be started
+ * again at any time.
  */
-import { tailKey, tailOfKey, tailPrefix } from '../../codec/bucket/bucket-layout.ts'
+import { tailKey } from '../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
-import type { Manifest } from '../../codec/bucket/manifest.ts'
-import type { TailName } from '../../codec/bucket/tail.ts'
-import { readCommitted } from '../../shared/bucket/bucket-reads.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
+import { Slots } from '../base/slots.ts'
 import { plural, timeText } from '../base/units.ts'
-import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
-import { isHousekeeping } from './housekeeping.ts'
-import { missingObject, namesBelow, retrying, rowsOfTable } from './restore-source.ts'
+import type { IoRunner } from '../threads/io-pool.ts'
+import { ShardComparison } from './client-writes.ts'
+import type { Fork } from './forks.ts'
+import { Housekeeping } from './housekeeping.ts'
+import { retrying } from './restore-source.ts'
+import { findShardFiles, type ShardFiles, ShardRows } from './shard-rows.ts'
 import { readShutdown, type Shutdown } from './shutdown-notes.ts'
-import { batchRows, type Row } from './stored-rows.ts'
 
 const SHARDS_AT_ONCE = 16
+/** A comparison holds the tails of both sides in memory. */
+const COMPARED_AT_ONCE = 2
 
 interface LaterInShard {
-  /** The number of writes after the dump that the bucket has. */
+  /** The number of writes after the fork that the bucket has, with those of maintenance. */
   readonly shipped: number
   /** The number of further writes that only the nodes' disks have. Undefined if that is unknown. */
   readonly unshipped: number | undefined
-  /** Whether any of these writes is more than housekeeping. */
-  readonly hasData: boolean
-  /** Whether a compaction may have dropped later deletes, which `hasData` then misses. */
-  readonly isFlushed: boolean
+  /** Whether the shipped writes have a client's that the keeper lacks. */
+  readonly hasClientWrites: boolean
   /** When the bucket got the newest later write; 0 if it has none. */
   readonly shippedAt: number
 }
@@ -35,59 +36,68 @@ export interface LaterWrites extends Omit<Shutdown, 'finals'> {
   readonly shards: readonly LaterInShard[]
 }
 
-/** @param dumped the dump's last sequence of each shard. @throws CORRUPTION */
+/** The fork's sequence, and what the rows after it show. */
+type Compared = { after: number; hasClientWrites: boolean }
+
+/**
+ * @param forks by shard. With a mere sequence the writes are only counted
+ * @throws CORRUPTION
+ */
 export async function findLaterWrites(
   io: IoRunner,
-  source: ClusterFile,
-  dumped: readonly number[],
+  cluster: ClusterFile,
+  forks: readonly (Fork | number)[],
 ): Promise<LaterWrites> {
-  const { finals, ...nodes } = await readShutdown(io, source)
-  const shards = await mapConcurrent(source.shards, SHARDS_AT_ONCE, (shard, i) =>
-    retrying(io, () => laterInShard(io, shard, dumped[i], finals[i])),
+  const { finals, ...nodes } = await readShutdown(io, cluster)
+  const [housekeeping, slots] = [new Housekeeping(io, cluster), new Slots(COMPARED_AT_ONCE)]
+  const compare = async (files: ShardFiles, fork: Fork | number): Promise<Compared> => {
+    if (typeof fork === 'number') return { after: fork, hasClientWrites: false }
+    const { sequence = 0 } = fork
+    if (lastSequenceIn(files) <= sequence) return { after: sequence, hasClientWrites: false }
+    return await slots.run(async () => {
+      const comparison = new ShardComparison(await ShardRows.read(io, files), fork, housekeeping)
+      const after = fork.sequence ?? (await comparison.inferFork())
+      return { after, hasClientWrites: await comparison.hasClientWrites(after) }
+    })
+  }
+  const shards = await mapConcurrent(cluster.shards, SHARDS_AT_ONCE, (shard, i) =>
+    retrying(io, async () => {
+      const files = await findShardFiles(io, shard)
+      return await laterInShard(io, files, await compare(files, forks[i]), finals[i])
+    }),
   )
-  return { clusterId: source.clusterId, shards, ...nodes }
+  return { clusterId: cluster.clusterId, shards, ...nodes }
+}
+
+function lastSequenceIn({ manifest, tails }: ShardFiles): number {
+  return tails.at(0)?.last ?? manifest?.lastSequence ?? 0
 }
 
 async function laterInShard(
   io: IoRunner,
-  shard: string,
-  dumped: number,
+  files: ShardFiles,
+  { after, hasClientWrites }: Compared,
   final: number,
 ): Promise<LaterInShard> {
-  // The tails are listed first, because one that is gone has its rows in a later manifest.
-  const listed = await namesBelow(io, tailPrefix(shard), tailOfKey)
-  const manifest = await readCommitted(bucketOf(io), shard, undefined)
-  const flushed = Math.max(dumped, manifest?.lastSequence ?? 0)
-  const tails = listed.filter(({ last }) => last > flushed).sort((a, b) => b.last - a.last)
-  const newest = tails.at(0)?.last ?? flushed
+  const newest = Math.max(after, lastSequenceIn(files))
   const unshipped = Number.isFinite(final) ? Math.max(0, final - newest) : undefined
-  const later = { shipped: newest - dumped, unshipped, isFlushed: flushed > dumped }
-  const hasUnshipped = (unshipped ?? 0) > 0
-  if (newest === dumped) return { ...later, hasData: hasUnshipped, shippedAt: 0 }
-  const tail = tails[0] && (await io.run({ type: 'readTail', key: tailKey(tails[0]) }))
-  const shippedAt = (tail ?? manifest)?.createdAt ?? 0
-  for await (const row of rowsAfter(io, tails, manifest, dumped)) {
-    if (row.sequence > dumped && !isHousekeeping(row)) return { ...later, hasData: true, shippedAt }
-  }
-  return { ...later, hasData: hasUnshipped, shippedAt }
+  // An inferred fork may lie behind a client's write.
+  const later = { shipped: Math.max(newest - after, Number(hasClientWrites)), unshipped }
+  if (later.shipped === 0) return { ...later, hasClientWrites, shippedAt: 0 }
+  const [name] = files.tails
+  const tail = name && (await io.run({ type: 'readTail', key: tailKey(name) }))
+  return { ...later, hasClientWrites, shippedAt: (tail ?? files.manifest)?.createdAt ?? 0 }
 }
 
-/** The rows of the files that reach beyond `sequence`. The newest files come first. */
-async function* rowsAfter(
-  io: IoRunner,
-  tails: readonly TailName[],
-  manifest: Manifest | null,
-  sequence: number,
-): AsyncGenerator<Row> {
-  for (const key of tails.map(tailKey)) {
-    const tail = await io.run({ type: 'readTail', key })
-    if (tail === null) throw missingObject(key)
-    yield* batchRows(tail.batches)
-  }
-  const tables = (manifest?.tables ?? []).filter(one => one.greatestSequence > sequence)
-  for (const table of tables.sort((a, b) => b.greatestSequence - a.greatestSequence)) {
-    yield* rowsOfTable(io, table)
-  }
+/** Writes that only the disks have cannot be read, so they count as a client's. */
+export function hasData({ hasClientWrites, unshipped = 0 }: LaterInShard): boolean {
+  return hasClientWrites || unshipped > 0
+}
+
+/** Says that clients' writes are missing in `keeper`, such as `the dump`; undefined if none are. */
+export function lossOf(later: LaterWrites, keeper: string): string | undefined {
+  if (!later.shards.some(hasData)) return undefined
+  return `cluster ${later.clusterId} has writes that ${keeper} lacks (${countOf(later)})`
 }
 
 /** How many later writes there are, and when: `3 writes, the last at about …`. */

@@ -1,21 +1,28 @@
-/** The checks of a loaded or split cluster at each start, and before it retires its source. */
-import { checkpointNameOf, checkpointPrefix, clusterKey } from '../../codec/bucket/bucket-layout.ts'
-import { CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+/** The checks of a loaded or split cluster at each start, and of any relative's retirement. */
+import {
+  checkpointKey,
+  checkpointNameOf,
+  checkpointPrefix,
+  clusterKey,
+} from '../../codec/bucket/bucket-layout.ts'
+import { CHECKPOINT_OBJECT, CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
-import { lineageOf, type OriginFile } from '../../codec/bucket/origin-file.ts'
+import type { OriginFile } from '../../codec/bucket/origin-file.ts'
 import { conflict, type MetastoreError, unlessCorrupt } from '../../codec/errors.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { isRetryable } from '../../shared/bucket/retry.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { Logger } from '../base/logger.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import { type Fork, findForks, type Relation } from './forks.ts'
 import { hasOtherClusters, withHiddenRelatives } from './hidden-relatives.ts'
-import { countOf, doubtOf, findLaterWrites, howToRepeat, type LaterWrites } from './later-writes.ts'
+import { doubtOf, findLaterWrites, hasData, howToRepeat, lossOf } from './later-writes.ts'
 import { objectRowsOf } from './listed-objects.ts'
-import { dumpedSequenceOf, putOrigins, readOrigins } from './origins.ts'
+import { putOrigins, readOrigins } from './origins.ts'
 import { namesBelow } from './restore-source.ts'
 
-const SHARDS_AT_ONCE = 16
+const READS_AT_ONCE = 16
+const WHOLE_COPIES: readonly Relation[] = ['restore', 'load', 'split']
 
 /**
  * Must end before the node collects garbage. A cluster that no load has made pays one request.
@@ -52,75 +59,96 @@ async function outdatedShards(
 ): Promise<number[]> {
   if (named?.shardCount === undefined) return []
   const source = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(named.clusterId))
-  const later = source && (await writesSinceSplit(io, own, source))
-  if (!later?.wasOpened) return []
+  const forks = source && (await findForks(io, own, source))
+  // To infer a fork takes a scan of both clusters, which is too much for each start.
+  if (!source || !forks?.every(isKnownSplit)) return []
+  const later = await findLaterWrites(io, source, forks)
+  if (!later.wasOpened) return []
   const hasRun = named.isComplete || later.shards.some(({ shipped }) => shipped > 0)
   const outdated = [...own.shards.keys()].filter(shard => {
-    const { hasData, unshipped } = later.shards[shard % later.shards.length]
-    return hasData || (hasRun && unshipped === undefined)
+    const parent = later.shards[shard % later.shards.length]
+    return hasData(parent) || (hasRun && parent.unshipped === undefined)
   })
   if (outdated.length > 0) {
+    const risk = lossOf(later, `its split ${own.clusterId}`) ?? doubtOf(later)
     const advice = `Unless this is a rehearsal, stop this cluster, ${howToRepeat(own.clusterId)}`
-    logger.warn({ sourceId: later.clusterId }, `${lossOf(later, own) ?? doubtOf(later)}. ${advice}`)
+    logger.warn({ sourceId: later.clusterId }, `${risk}. ${advice}`)
   }
   return outdated
 }
 
+function isKnownSplit({ relation, sequence }: Fork): boolean {
+  return relation === 'split' && sequence !== undefined
+}
+
+export interface RetirementMode {
+  readonly isForced: boolean
+  /** An operator can answer a refusal. A program may not expect one, except for a split. */
+  readonly isCommand?: boolean
+  /** Nothing will be retired, so the warnings do not say how to undo that. */
+  readonly isDryRun?: boolean
+}
+
 /**
- * If `own` comes from a split of `retiring`, says what the retirement will delete. A mere doubt is
- * only a warning, which leaves garbageDelayMs for a cancellation.
- * @throws CONFLICT if `retiring` has written data since the dump, unless `isForced`
+ * Names what `own` lacks of its relative `retiring`: clients' later writes, and checkpoints. Where
+ * they may be given up on purpose, as after a rehearsal or a rollback, that is only a warning,
+ * which leaves garbageDelayMs for a cancellation. So is a mere doubt.
+ * @throws CONFLICT if `own` was meant to have all writes of `retiring`, unless `isForced`
  */
 export async function checkRetirement(
   io: IoRunner,
   own: ClusterFile,
   retiring: ClusterFile,
-  { isForced, logger }: { isForced: boolean; logger: Logger },
+  { isForced, isCommand, isDryRun, logger }: RetirementMode & { logger: Logger },
 ): Promise<void> {
   const { clusterId } = retiring
   const undo = `To undo the retirement, run "waymark retire ${clusterId} --cancel"`
   const warn = (text: string): void =>
-    logger.warn({ clusterId }, `${text}. ${undo} within garbageDelayMs`)
-  const later = await unlessCorrupt(writesSinceSplit(io, own, retiring))
-  if (later === undefined) return
-  if (later === null) return warn(`corruption hides whether cluster ${clusterId} has later writes`)
-  const loss = lossOf(later, own)
-  if (loss !== undefined && !isForced) {
-    throw conflict(
-      `${loss}, and its retirement would delete them. To give them up, retire it with --force. ` +
-        `To keep them and give up the new cluster, ${howToRepeat(own.clusterId)}`,
-    )
+    logger.warn({ clusterId }, isDryRun ? text : `${text}. ${undo} within garbageDelayMs`)
+  const forks = (await unlessCorrupt(findForks(io, own, retiring))) ?? []
+  const later = forks.length > 0 ? await unlessCorrupt(findLaterWrites(io, retiring, forks)) : null
+  const isSplit = forks.some(({ relation }) => relation === 'split')
+  if (later === null) warn(`corruption hides whether cluster ${clusterId} has later writes`)
+  else {
+    const loss = lossOf(later, `${isSplit ? 'its split' : 'cluster'} ${own.clusterId}`)
+    const isRefused = later.shards.some((shard, i) => {
+      if (forks.every(isKnownSplit)) return hasData(shard)
+      return isCommand && shard.hasClientWrites && WHOLE_COPIES.includes(forks[i].relation)
+    })
+    if (isRefused && !isForced) {
+      throw conflict(
+        `${loss}, and its retirement would delete them. To give them up, retire it with --force. ` +
+          howToKeep(own.clusterId, clusterId, isSplit),
+      )
+    }
+    // A restore follows a crash, so only a split's source should have shut down gracefully.
+    const risk = loss ?? (isSplit ? doubtOf(later) : undefined)
+    if (risk !== undefined) warn(risk)
   }
-  const risk = loss ?? doubtOf(later)
-  if (risk !== undefined) warn(risk)
-  else if (later.shards.some(({ isFlushed }) => isFlushed)) {
-    warn(`cluster ${clusterId} may have deleted rows since its dump (${countOf(later)})`)
-  }
-  const names = await namesBelow(io, checkpointPrefix(clusterId), checkpointNameOf)
+  const names = await checkpointsOf(io, clusterId, isSplit)
   if (names.length > 0) warn(`these checkpoints end with cluster ${clusterId}: ${names.join(', ')}`)
 }
 
-function lossOf(later: LaterWrites, own: ClusterFile): string | undefined {
-  if (!later.shards.some(({ hasData }) => hasData)) return undefined
-  const loss = `cluster ${later.clusterId} has writes that its split ${own.clusterId} lacks`
-  return `${loss} (${countOf(later)})`
+function howToKeep(ownId: string, retiringId: string, isSplit: boolean): string {
+  const keep = `To keep them and give up ${isSplit ? 'the new cluster' : `cluster ${ownId}`}`
+  if (isSplit) return `${keep}, ${howToRepeat(ownId)}`
+  return (
+    `${keep}, as after a rehearsal, run "waymark retire ${ownId}" with a config of cluster ` +
+    `${retiringId}. If its nodes are gone, first run "waymark restore --from ${retiringId}" with ` +
+    'new configs, and use one of these'
+  )
 }
 
-/** Undefined unless `own`, or a cluster that it descends from, is a split of `source`. */
-async function writesSinceSplit(
+/** The names of the permanent checkpoints, and of the others too if `withExpiring`. */
+async function checkpointsOf(
   io: IoRunner,
-  own: ClusterFile,
-  source: ClusterFile,
-): Promise<LaterWrites | undefined> {
-  if (own.shards.length <= source.shards.length) return undefined
-  const dumped = await mapConcurrent(source.shards, SHARDS_AT_ONCE, async (parent, number) => {
-    const origin = await readOrigin(bucketOf(io), own.shards[number])
-    const lineage = lineageOf(origin)
-    const at = lineage.indexOf(parent)
-    if (at < 1) return undefined
-    const child = at === 1 ? origin : await readOrigin(bucketOf(io), lineage[at - 1])
-    return child.ancestors.at(0)?.shard === parent ? await dumpedSequenceOf(io, child) : undefined
-  })
-  if (!dumped.every(sequence => sequence !== undefined)) return undefined
-  return await findLaterWrites(io, source, dumped)
+  clusterId: string,
+  withExpiring: boolean,
+): Promise<string[]> {
+  const names = await namesBelow(io, checkpointPrefix(clusterId), checkpointNameOf)
+  if (withExpiring) return names
+  const files = await mapConcurrent(names, READS_AT_ONCE, name =>
+    unlessCorrupt(readObject(bucketOf(io), CHECKPOINT_OBJECT, checkpointKey(clusterId, name))),
+  )
+  return names.filter((_, i) => files[i]?.expiresAt === null)
 }

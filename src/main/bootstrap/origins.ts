@@ -28,7 +28,7 @@ export function childOrigin(parent: OriginFile, shard: string, sequence: number)
   return { shard, ancestors: [{ shard: parent.shard, sequence }, ...further] }
 }
 
-/** The last write of its parent that a shard has got by a split. Undefined if that is unknown. */
+/** The last write of its parent that a shard has got by a load. Undefined if that is unknown. */
 export async function dumpedSequenceOf(
   io: IoRunner,
   { shard, source, dumpedSequence }: OriginFile,

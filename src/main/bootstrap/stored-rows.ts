@@ -116,7 +116,15 @@ export function sortedRows(rows: Iterable<Row>): Rows {
 }
 
 /** Merges sources that are sorted as tables are: the newest version of each key, unless deleted. */
-export async function* liveRows(sources: readonly Rows[]): AsyncGenerator<Row> {
+export function liveRows(sources: readonly Rows[]): AsyncGenerator<Row> {
+  return newestRows(sources, false)
+}
+
+/** As liveRows(), and with the deletes if `hasDeletes`. */
+export async function* newestRows(
+  sources: readonly Rows[],
+  hasDeletes: boolean,
+): AsyncGenerator<Row> {
   /** The next row of each source, in order. */
   const heads: { row: Row; source: Rows }[] = []
   const advance = async (source: Rows): Promise<void> => {
@@ -129,7 +137,7 @@ export async function* liveRows(sources: readonly Rows[]): AsyncGenerator<Row> {
   let lastKey: Uint8Array = new Uint8Array(0)
   for (let head = heads.shift(); head !== undefined; head = heads.shift()) {
     const { row, source } = head
-    if (row.value !== null && compareBytes(row.key, lastKey) !== 0) yield row
+    if ((hasDeletes || row.value !== null) && compareBytes(row.key, lastKey) !== 0) yield row
     lastKey = row.key
     await advance(source)
   }

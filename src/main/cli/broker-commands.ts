@@ -10,6 +10,7 @@ import { withBucket } from './connect.ts'
 import { chooseCluster, pointOf } from './offline-commands.ts'
 
 export { plural } from '../base/units.ts'
+export { retireAsCommand } from './retire-command.ts'
 
 export interface RestoreFlags {
   readonly from?: string

@@ -1,20 +1,26 @@
 /**
- * Compares a dump with its cluster in the bucket, for the origins of a split. A broker continues
- * its offsets without a gap only in shards that have all that their parent has acknowledged.
+ * Compares a dump with its cluster in the bucket, for the warnings of a load and the origins of a
+ * split. A broker continues its offsets without a gap only in shards that have all that their
+ * parent has acknowledged.
  */
 import { clusterKey } from '../../../codec/bucket/bucket-layout.ts'
 import { CLUSTER_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
 import type { ShardSource } from '../../../codec/bucket/origin-file.ts'
 import { unlessCorrupt } from '../../../codec/errors.ts'
 import { readObject } from '../../../shared/bucket/bucket-reads.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Fork } from '../../bootstrap/forks.ts'
 import {
   countOf,
   doubtOf,
   findLaterWrites,
   howToRepeat,
   type LaterWrites,
+  lossOf,
 } from '../../bootstrap/later-writes.ts'
+import type { RestoredGroup } from '../../bootstrap/new-log.ts'
 import { dumpedSequenceOf, readOrigins } from '../../bootstrap/origins.ts'
+import { ShardRows } from '../../bootstrap/shard-rows.ts'
 import { bucketOf, type IoRunner } from '../../threads/io-pool.ts'
 import type { DumpHeader } from './dump-format.ts'
 
@@ -32,7 +38,8 @@ export async function sourceOfSplit(
 ): Promise<SplitSource> {
   const { clusterId, shards } = header
   const source = { clusterId, isLatest: false, shardCount: shards.length }
-  const later = await unlessCorrupt(writesSinceDump(io, header))
+  const dumped = shards.map(({ sequence }) => sequence)
+  const later = await unlessCorrupt(writesSinceDump(io, header, dumped))
   if (later === null) {
     const text =
       `the bucket has no readable cluster ${clusterId}, which the dump is of. A split copies no ` +
@@ -55,13 +62,36 @@ export async function sourceOfSplit(
   return { sources, warning: risks.length > 0 ? text : undefined }
 }
 
+/** For a load without a split, whose source may be in another bucket, or go on running. */
+export async function warnOfLaterWrites(
+  io: IoRunner,
+  header: DumpHeader,
+  loaded: readonly RestoredGroup[],
+  logger: Logger,
+): Promise<void> {
+  const forks = header.shards.map(({ sequence }, i): Fork => {
+    const readKeepers = async () => [new ShardRows(io, loaded[i].manifest?.tables ?? [])]
+    return { sequence, relation: 'load', readKeepers }
+  })
+  const later = await unlessCorrupt(writesSinceDump(io, header, forks))
+  const loss = later && lossOf(later, 'the dump')
+  if (!loss) return
+  const advice =
+    'If the new cluster is to replace it, stop its clients and then its nodes gracefully, and ' +
+    'load a new dump with another dataDir and clusterId'
+  logger.warn({ clusterId: header.clusterId }, `${loss}. ${advice}`)
+}
+
 /** Null if the bucket lacks the dumped cluster. */
-async function writesSinceDump(io: IoRunner, header: DumpHeader): Promise<LaterWrites | null> {
+async function writesSinceDump(
+  io: IoRunner,
+  header: DumpHeader,
+  forks: readonly (Fork | number)[],
+): Promise<LaterWrites | null> {
   const cluster = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(header.clusterId))
   const ids = header.shards.map(({ id }) => id)
   if (cluster === null || String(cluster.shards) !== String(ids)) return null
-  const dumped = header.shards.map(({ sequence }) => sequence)
-  return await findLaterWrites(io, cluster, dumped)
+  return await findLaterWrites(io, cluster, forks)
 }
 
 /** Whether the dumped cluster is a split that may lack commits, and has written nothing itself. */

@@ -1,0 +1,91 @@
+/**
+ * Goal: `waymark-broker retire` names what clients have written to a relative, and nothing that a
+ * broker or its restore writes by itself.
+ * Method: brokers in this process, on one bucket in memory.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { MetastoreOptions } from 'waymark'
+import { Broker } from '../../src/index.ts'
+import { retireCommand } from '../../src/restore/commands.ts'
+import { call } from '../support/kit.ts'
+import { createTopic } from '../support/wire-client.ts'
+import { WireProducer } from '../transactions/calls.ts'
+import { put, Scene } from './scene.ts'
+
+const LACKS = /has writes that cluster \S+ lacks/
+const DAY_MS = 86_400_000
+
+/** @returns the warnings of a dry run */
+async function retire({ store }: Broker, metastore: MetastoreOptions): Promise<string> {
+  const warnings: string[] = []
+  await retireCommand({ metastore }, store.clusterId, { dryRun: true }, text => warnings.push(text))
+  return warnings.join('\n')
+}
+
+async function commitOffset({ address }: Broker, committedOffset: number): Promise<void> {
+  const topics = [{ name: 'topic', partitions: [{ partitionIndex: 0, committedOffset }] }]
+  const response = await call(address, 'OffsetCommit', 7, { groupId: 'group', topics })
+  assert.equal(response.topics[0].partitions[0].errorCode, 0)
+}
+
+test('neither the restore of a drill nor days of maintenance count as writes', async t => {
+  const scene = await Scene.of(t)
+  const [ofSource, ofDrill] = [scene.metastore(), scene.metastore()]
+  const source = await scene.start({ metastore: ofSource })
+  await createTopic(source.address, 'topic', 2, { 'retention.ms': String(3 * DAY_MS) })
+  await createTopic(source.address, 'fast', 1, { 'waymark.acknowledge': 'log' })
+  for (const value of 'abc') await put(source, value)
+  await commitOffset(source, 1)
+  using producer = await WireProducer.start(source.address, 'open')
+  assert.deepEqual([await producer.add('topic'), await producer.send('topic', 'open')], [0, 0])
+  await source.store.shipTail()
+  await put(source, 'adopted', 1)
+  const upload = scene.bucket.hold({ method: 'put', key: /^object\//, times: 1 })
+  await source.produce('fast', [{ value: 'only a row' }])
+  await upload.reached()
+  await source.store.shipTail({ shard: 0 })
+  await source.store.shipTail({ shard: 1 })
+
+  const from = { clusterId: source.store.clusterId }
+  const drill = await scene.keep(Broker.restore({ metastore: ofDrill, from }))
+  upload.end()
+  const { gaps, transactions } = drill.restored ?? assert.fail()
+  assert.deepEqual([gaps.length, transactions.aborted], [1, 1])
+  await drill.store.shipTail()
+  assert.equal(await retire(drill, ofSource), '')
+  for (let day = 0; day < 3; day++) await drill.advanceTime(3 * DAY_MS)
+  await drill.close()
+  assert.equal(await retire(drill, ofSource), '')
+})
+
+const WRITES: Record<string, (broker: Broker) => Promise<unknown>> = {
+  'a record': broker => put(broker, 'ten bytes!'),
+  'an offset': broker => commitOffset(broker, 2),
+  'a topic': broker => createTopic(broker.address, 'other', 1),
+}
+
+for (const [name, write] of Object.entries(WRITES)) {
+  test(`an old broker that returns needs --force only after it has taken ${name}`, async t => {
+    const scene = await Scene.of(t)
+    const [ofOld, ofNew] = [scene.metastore(), scene.metastore()]
+    const old = await scene.start({ metastore: ofOld })
+    for (const value of 'abc') await put(old, value)
+    await commitOffset(old, 1)
+    using producer = await WireProducer.start(old.address, 'times out')
+    assert.deepEqual([await producer.add('topic'), await producer.send('topic', 'open')], [0, 0])
+    await old.close()
+    const from = { clusterId: old.store.clusterId }
+    await (await scene.keep(Broker.restore({ metastore: ofNew, from }))).close()
+
+    const again = await scene.start({ metastore: ofOld })
+    await again.advanceTime(DAY_MS)
+    await again.store.flush()
+    assert.equal(await retire(old, ofNew), '')
+    await write(again)
+    await again.advanceTime(DAY_MS)
+    await again.close()
+    await assert.rejects(retire(old, ofNew), { code: 'CONFLICT', message: LACKS })
+  })
+}
