@@ -43,7 +43,7 @@ export async function missingLastPut(
   { nodeId, hasNote, lastManifest, lastTail }: NodeFile,
   claim: Opening | null,
 ): Promise<string | undefined> {
-  if (hasNote && claim !== null && claim.shutdown === undefined) {
+  if (hasNote && claim !== null && !claim.isClosed) {
     return `the last shutdown of node ${nodeId}`
   }
   const missing = await Promise.all([

@@ -1,8 +1,7 @@
 /**
  * Shows from the bucket alone that a stopped cluster has acknowledged no write after a sequence.
- * A row cannot say so, because the last members stop without a majority. So each member that shuts
- * down gracefully adds a note to its claim, and from data format 5 on also a cluster of one. Its
- * next opening removes the note.
+ * A row cannot say so, because the last members stop without a majority. So each node that allows
+ * data format 5 adds a note to its claim at a graceful shutdown. Its next opening removes it.
  *
  * The greatest sequence in the notes covers all acknowledged writes of a shard, if
  *  1. every member that its last noted leader knew has a note, so none runs or has crashed, and

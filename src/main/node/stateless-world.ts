@@ -100,10 +100,15 @@ async function findCluster(
   )
   if (found === undefined) {
     const present = (await clusterIdsIn(io)).join(', ') || 'none'
+    const advice =
+      options.clusterId === undefined && present !== 'none'
+        ? 'Without clusterId, the id is derived from the addresses in stateless.members. If the ' +
+          'members have moved, or were restored, set clusterId as "waymark status" shows it'
+        : 'Start the members, or correct clusterId'
     throw new MetastoreError(
       'UNAVAILABLE',
       `${storeName(objectStore)} has no cluster ${clusterId} after openTimeoutMs ` +
-        `(${openTimeoutMs} ms); it has ${present}. Start the members, or correct clusterId`,
+        `(${openTimeoutMs} ms); it has ${present}. ${advice}`,
     )
   }
   if (found.founders === undefined) {

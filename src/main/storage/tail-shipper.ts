@@ -222,7 +222,9 @@ export class TailShipper {
     }
     if (sizeBytes > 0) {
       this.#previous = { ...this.#origin, first, last: sequence }
-      this.#context.claim.noteTail?.(tailKey(this.#previous))
+      // An object that a flush has overtaken is garbage already.
+      const isNeeded = sequence > this.#committer.announcedSequence
+      if (isNeeded) this.#context.claim.noteTail?.(tailKey(this.#previous))
     }
     // Meanwhile a flush may have passed these positions.
     this.#index = Math.max(this.#index, index)

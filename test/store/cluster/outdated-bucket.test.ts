@@ -114,6 +114,16 @@ test('members refuse a copy whose second pass has overwritten nothing', async t 
   await assert.rejects(site.open([1], { objectStore }), lacking('/committed that names'))
 })
 
+test('a member whose claim a later copy has overwritten is told to be replaced', async t => {
+  const site = await SlipSite.start(t)
+  await site.stop(NODES)
+  const [early, late] = [await site.runs.bucket.copy(), await site.runs.bucket.copy()]
+  await site.open([2], { objectStore: early })
+  await site.stop([2])
+  const message = /If a copy has overwritten it, replace the node\. For a majority, run "waymark/
+  await assert.rejects(site.open([2], { objectStore: late }), { code: 'CONFLICT', message })
+})
+
 test('a copy that lacks only what the log has opens with a warning', async t => {
   const runs = await ShortRuns.of(t)
   const store = await runs.open()

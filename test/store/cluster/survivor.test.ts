@@ -1,0 +1,99 @@
+/**
+ * Goal: the follower that survives a lost quorum leaves what it knows as committed in the bucket, or
+ * warns. A node that ends in order leaves its note, also before it has seen a rise of the format.
+ * Method: three nodes whose tails are shipped only at a shutdown. A copy of the bucket is restored.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
+import { engineOf } from '../../../src/main/api/metastore.ts'
+import { readShutdown } from '../../../src/main/bootstrap/shutdown-notes.ts'
+import { withIoPool } from '../../../src/main/threads/io-pool.ts'
+import { until } from '../../support/until.ts'
+import { keysOf, put } from '../short-runs.ts'
+import { NODES, SlipSite } from './slip-site.ts'
+
+const TAIL_PUTS = { method: 'put', key: /\/tail\// } as const
+
+/** Node 3 has followed node 1, and knows of 'a' in a table and 'b' in its log. */
+async function written(t: TestContext): Promise<SlipSite> {
+  const site = await SlipSite.start(t)
+  await put(site.cluster.node(1), 'a')
+  await site.cluster.node(1).flush()
+  await put(site.cluster.node(1), 'b')
+  await site.settled()
+  return site
+}
+
+async function loseQuorum(site: SlipSite): Promise<void> {
+  await site.kill([1, 2])
+  const node = site.cluster.node(3)
+  await until('node 3 is alone', () => node.members().filter(one => one.isConnected).length === 1)
+}
+
+test('the survivor uploads what it knows as committed, in the term of those writes', async t => {
+  const site = await written(t)
+  const { term } = (await site.cluster.node(1).status()).shards[0]
+  await loseQuorum(site)
+  const node = site.cluster.node(3)
+  // As after elections that it has lost, while a leader of the older term may still ship.
+  t.mock.method(engineOf(node).clusterNode.node, 'term', () => term + 5)
+  await node.close()
+  assert.deepEqual([node.closeReport, site.warnings], [{ unshipped: [] }, []])
+  const tails = (await site.runs.bucket.storedKeys()).flatMap(key => tailOfKey(key) ?? [])
+  assert.ok(tails.length > 0 && tails.every(({ epoch }) => epoch <= term), JSON.stringify(tails))
+  assert.deepEqual(await keysOf(await site.runs.restore(node.clusterId)), ['a', 'b'])
+})
+
+test('the survivor warns if the bucket refuses, and uploads after a restart', async t => {
+  const site = await written(t)
+  const failing = site.runs.bucket.fail(TAIL_PUTS)
+  await loseQuorum(site)
+  await site.stop([3])
+  const { clusterId, closeReport } = site.cluster.node(3)
+  assert.equal(closeReport?.unshipped[0].committedSequence, 2)
+  assert.ok(site.warnings.includes('the bucket may lack the newest writes: keep dataDir'))
+  failing.end()
+  await site.open([3])
+  await site.stop([3])
+  assert.deepEqual(await keysOf(await site.runs.restore(clusterId)), ['a', 'b'])
+})
+
+for (const isShipped of [false, true]) {
+  const outcome = isShipped ? 'is silent if the bucket has' : 'warns if the bucket lacks'
+  test(`a survivor that has forgotten a commit in a crash ${outcome} that write`, async t => {
+    const site = await written(t)
+    if (isShipped) await site.cluster.node(1).shipTail()
+    const crash = site.snapshot([3])
+    await site.kill(NODES)
+    await crash()
+    await site.open([3])
+    await site.stop([3])
+    const doubts = site.warnings.filter(text => /lost leader may have acknowledged/.test(text))
+    assert.equal(doubts.length, isShipped ? 0 : 1)
+  })
+}
+
+test('a follower that has a leader uploads nothing', async t => {
+  const site = await SlipSite.start(t)
+  await site.stop([3])
+  site.times.electionTimeoutMs = 600_000
+  await site.open([3])
+  await put(site.cluster.node(3), 'a')
+  await site.settled()
+  const node = site.cluster.node(3)
+  const adopt = t.mock.method(engineOf(node).clusterNode.storage.finalUpload, 'adopt')
+  await node.close()
+  assert.equal(adopt.mock.callCount(), 0)
+})
+
+test('a member that has not seen the rise to format 5 leaves its shutdown note', async t => {
+  const site = await SlipSite.start(t, { sharedObjects: true })
+  await put(site.cluster.node(1), 'a')
+  const { cluster, dataFormat, options } = engineOf(site.cluster.node(2))
+  t.mock.getter(Object.getPrototypeOf(dataFormat), 'current', () => 2)
+  await site.stop(NODES)
+  const shutdown = await withIoPool(options.objectStore, io => readShutdown(io, cluster))
+  assert.deepEqual(shutdown, { finals: [1], unstopped: [], wasOpened: true })
+})
