@@ -74,6 +74,8 @@ export class ShardFollower {
   #pending: { readonly startedAt: number; readonly sequence: number }[] = []
   /** Invariant 5, by the monotonic clock. */
   asOf: number
+  /** The time in the newest manifest or tail object that was used, by the source's clock. */
+  uploadedAt = 0
   /** Invariant 6: why the last refresh has left out writes. */
   shortfall: MetastoreError | undefined
   /** The first missing sequence of the gap that was logged and is still open. */
@@ -174,6 +176,7 @@ export class ShardFollower {
     this.#hasLooked = true
     if (manifest === null) return
     await this.#install(manifest)
+    this.uploadedAt = Math.max(this.uploadedAt, manifest.createdAt)
     await lease.moveTo(manifestName(manifest))
   }
 
@@ -207,6 +210,7 @@ export class ShardFollower {
       const tail = await tails.read(name)
       // It was collected since it was listed: a newer manifest covers it.
       if (tail === null) return 'collected'
+      this.uploadedAt = Math.max(this.uploadedAt, tail.createdAt)
       if (!(await this.#apply(tail))) return 'no room'
     }
     for (const name of names) {
