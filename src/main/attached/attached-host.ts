@@ -4,6 +4,7 @@
  *
  * Invariant: a reporter has at most one report in flight, and none follows its removal.
  */
+import { type BucketLoad, BucketSigns } from '../../shared/bucket/bucket-signs.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { checkReporter, type Host, type Reporter } from '../base/host.ts'
 import type { Logger } from '../base/logger.ts'
@@ -18,12 +19,14 @@ export class AttachedHost implements Host {
     warn: (details, message) => this.#log('warn', details, message),
     error: (details, message) => this.#log('error', details, message),
   }
+  readonly bucket: BucketLoad | undefined
   readonly #line: OwnerLine
   /** Each reporter has an entry until it is removed. */
   readonly #timers = new Map<number, Timer>()
   #lastNumber = 0
 
-  constructor(line: OwnerLine) {
+  constructor(line: OwnerLine, signWords: Int32Array | undefined) {
+    this.bucket = signWords && new BucketSigns(signWords)
     this.#line = line
   }
 

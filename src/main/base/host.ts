@@ -3,6 +3,7 @@
  * metrics and status page. All values are plain data, so that an attached thread can post them.
  */
 
+import type { BucketLoad } from '../../shared/bucket/bucket-signs.ts'
 import { checkFunction } from './checks.ts'
 import type { Logger } from './logger.ts'
 import type { Traffic } from './traffic-types.ts'
@@ -35,6 +36,8 @@ export interface Reporter {
 /** See `Metastore.host`. */
 export interface Host {
   readonly logger: Logger
+  /** Lets the part adapt its uploads. */
+  readonly bucket?: BucketLoad | undefined
   /** @returns the function that removes the reporter */
   add(reporter: Reporter): () => void
 }
@@ -49,11 +52,13 @@ export function checkReporter(reporter: Reporter): void {
 /** The host on the thread that has opened the store. */
 export class OwnerHost implements Host {
   readonly logger: Logger
+  readonly bucket: BucketLoad | undefined
   /** By the label `log`. A new reporter takes the lowest free number, to keep the series few. */
   readonly #reporters = new Map<number, Reporter>()
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, bucket?: BucketLoad) {
     this.logger = logger
+    this.bucket = bucket
   }
 
   add(reporter: Reporter): () => void {

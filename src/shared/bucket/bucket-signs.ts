@@ -2,13 +2,23 @@
  * Counts the signs of a bucket's load while its requests are still under way. An I/O thread reports
  * its requests only when their task has ended, which is too late for those who must give way.
  *
- * All threads of a store share the memory. Each word only grows, and wraps around at 2^32. No word
+ * All threads of a store share the memory. Each count only grows, and wraps around at 2^32. No word
  * leads to another, so their order in memory does not matter.
  */
 
-const [THROTTLED, WORDS] = [0, 1]
+const [THROTTLED, THROTTLED_PUTS, PUT_STEPS, PUT_PLACES, WORDS] = [0, 1, 2, 3, 4]
 
-export class BucketSigns {
+/** The present load of the bucket. The counts wrap around, so ask only whether they change. */
+export interface BucketLoad {
+  /** Counts the requests of `objects.put()` that the bucket has answered with 429 or 503. */
+  readonly throttledPuts: number
+  /** Grows while a request of `objects.put()` that is over a second old moves bytes. */
+  readonly putSteps: number
+  /** So many calls of `objects.put()` run at a time. The others wait for them. */
+  readonly putPlaces: number
+}
+
+export class BucketSigns implements BucketLoad {
   readonly words: Int32Array
 
   /** @param words those of another thread's instance */
@@ -21,7 +31,31 @@ export class BucketSigns {
     return Atomics.load(this.words, THROTTLED) >>> 0
   }
 
+  get throttledPuts(): number {
+    return Atomics.load(this.words, THROTTLED_PUTS) >>> 0
+  }
+
+  get putSteps(): number {
+    return Atomics.load(this.words, PUT_STEPS) >>> 0
+  }
+
+  get putPlaces(): number {
+    return Atomics.load(this.words, PUT_PLACES)
+  }
+
+  set putPlaces(count: number) {
+    Atomics.store(this.words, PUT_PLACES, count)
+  }
+
   noteThrottled(): void {
     Atomics.add(this.words, THROTTLED, 1)
+  }
+
+  noteThrottledPut(): void {
+    Atomics.add(this.words, THROTTLED_PUTS, 1)
+  }
+
+  notePutStep(): void {
+    Atomics.add(this.words, PUT_STEPS, 1)
   }
 }

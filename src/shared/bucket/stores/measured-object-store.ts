@@ -1,4 +1,5 @@
 /** An object store that reports each request after its end, for metrics(). */
+import { OBJECT_PREFIX } from '../../../codec/bucket/bucket-layout.ts'
 import { clock } from '../../clock.ts'
 import type { BucketSigns } from '../bucket-signs.ts'
 import type {
@@ -15,6 +16,9 @@ import type {
 } from '../object-store.ts'
 import { OVERTAKEN } from '../repeating-store.ts'
 import { isThrottling } from '../retry.ts'
+
+/** In an outage, each attempt may send its bytes before it fails. That is no progress. */
+const STEPS_FROM_MS = 1000
 
 /** A request that has ended. */
 export interface BucketRequest {
@@ -47,7 +51,9 @@ export class MeasuredObjectStore implements ObjectStore {
   }
 
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
-    const put = (): Promise<PutAnswer> => this.#store.put(key, body, options)
+    const signs = key.startsWith(OBJECT_PREFIX) ? this.#signs : undefined
+    const put = (): Promise<PutAnswer> =>
+      signs ? this.#putWithSigns(signs, key, body, options) : this.#store.put(key, body, options)
     return this.#measure('put', options, put, () => body.length)
   }
 
@@ -73,6 +79,26 @@ export class MeasuredObjectStore implements ObjectStore {
     return this.#measure('abortUploads', options, async () => {
       return (await this.#store.abortUploads?.(prefix, options)) ?? { uploads: 0 }
     })
+  }
+
+  /** Puts a caller's object. */
+  async #putWithSigns(
+    signs: BucketSigns,
+    key: string,
+    body: Uint8Array,
+    options: PutOptions = {},
+  ): Promise<PutAnswer> {
+    const countsFrom = clock.monotonicMs() + STEPS_FROM_MS
+    const onProgress = (): void => {
+      if (clock.monotonicMs() >= countsFrom) signs.notePutStep()
+      options.onProgress?.()
+    }
+    try {
+      return await this.#store.put(key, body, { ...options, onProgress })
+    } catch (error) {
+      if (isThrottling(error)) signs.noteThrottledPut()
+      throw error
+    }
   }
 
   async #measure<T>(
