@@ -4,7 +4,8 @@
 export interface LeaderlessLogOptions {
   /**
    * How long batches gather before their upload. An interval with batches costs one PUT if the
-   * store has `sharedObjects`, and otherwise one for each of their shards. Default 250.
+   * store has `sharedObjects`, and otherwise one for each of their shards. It lasts longer while
+   * the bucket throttles puts, or the store has no place for another. Default 250.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */
@@ -29,7 +30,10 @@ export interface LeaderlessLogOptions {
    * concurrent commits share. Consumers may get a record before then. Default false.
    */
   awaitTail?: boolean
-  /** How long close() waits for uploads and commits. Default 10 000. */
+  /**
+   * A hard limit on the time for which close() waits for uploads and commits. By default it waits
+   * until no upload has advanced for 10 s.
+   */
   closeTimeoutMs?: number
   /** Whether maintain() merges extents below 224 KiB, which saves GETs in replays. Default true. */
   levelling?: boolean
@@ -43,12 +47,30 @@ export interface KafkaResult {
   errorMessage?: string
 }
 
-/** A topic's own configs, for produce(). */
+/** A topic's own configs and the facts of a request, for produce(). */
 export interface ProduceOptions {
   /** Kafka's `max.message.bytes`, in place of the log's option. It is capped at 64 MiB. */
   batchBytesMax?: number | undefined
   /** Kafka's LogAppendTime: the batch gets this broker's time. Default false. */
   logAppendTime?: boolean | undefined
+  /**
+   * The request's timeout. In an overload, the log takes only as many batches as it can commit well
+   * within the shortest recent one, which it caps to 5 to 120 s. With Infinity the batch is not
+   * refused for that, as `acks=0` needs. Default: 30 000, or Infinity once you have called ready()
+   * without a timeout.
+   */
+  timeoutMs?: number | undefined
+  /**
+   * Tells apart the producers without idempotence, so that each gets an equal share in an overload.
+   * Default: each partition counts as one producer.
+   */
+  client?: string | undefined
+}
+
+/** The options of ready(). */
+export interface ReadyOptions {
+  /** The call resolves after this time, also without room. Default: no limit. */
+  timeoutMs?: number | undefined
 }
 
 export interface ProduceResult extends KafkaResult {

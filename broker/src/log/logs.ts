@@ -95,7 +95,7 @@ export class Logs {
   constructor(store: Metastore, options: LogsOptions) {
     this.#store = store
     this.#options = options
-    this.#uploads = new Uploads(store, options.objectBytesMax)
+    this.#uploads = new Uploads(store, options.objectBytesMax, options.uploadIntervalMs)
     const { buffers, logger, now = () => clock.wallMs() } = options
     this.buffers = buffers
     const cache = new TailCache(options.cacheBytesMax, buffers)
@@ -203,6 +203,16 @@ export class Logs {
     return this.#uploads.queue
   }
 
+  /** The part of the uploads that refuses batches in an overload. */
+  get admission(): Pick<Uploads, 'shedder' | 'admittedBytes'> {
+    return this.#uploads
+  }
+
+  /** Whether log-acknowledged batches have to wait for the bucket too. */
+  get isUnsettledFull(): boolean {
+    return this.#options.fast?.unsettled.isFull === true
+  }
+
   /** Whether the shard's uploads have room for a batch. */
   hasRoom(shard: number): boolean {
     return this.#shards.get(shard)?.hasRoom ?? true
@@ -222,7 +232,7 @@ export class Logs {
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, `this broker does not lead shard ${shard}`)
     }
     known?.drop(notLeading())
-    const rounds = this.#diskRounds ?? new UploadRounds(this.#options.uploadIntervalMs, false)
+    const rounds = this.#diskRounds ?? new UploadRounds(this.#uploads.interval, false)
     const run = new ShardLog(this.#store, { shard, term }, this.#uploads, rounds, this.#options)
     this.#shards.set(shard, run)
     return run
@@ -277,6 +287,7 @@ export class Logs {
   async close(): Promise<void> {
     const { fast } = this.#options
     this.queue.close()
+    this.#uploads.shedder.close()
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
     clock.clear(this.#idleTimer)

@@ -70,6 +70,8 @@ export class Counts {
   readonly turns: Durations = new Durations()
   /** The time for checking the batches of Produce requests, by where it was. */
   readonly checkMs = { main: 0, pool: 0 }
+  /** Batches that were refused for lack of room, by what was full. */
+  readonly refusedBatches = { bucket: 0, memory: 0 }
   /** Runs that have ended, by their cause. */
   readonly endedRuns = { leadership: 0, upload: 0, commit: 0 }
   /** The batches of log-acknowledged topics that are committed, and not in the bucket yet. */

@@ -40,6 +40,11 @@ export const COUNTED_METRICS: Table<Counted> = {
   },
   received_bytes_total: byTopic('Bytes of batches that producers have sent', 'bytesIn'),
   received_records_total: byTopic('Records that producers have sent', 'recordsIn'),
+  refused_batches_total: byKey(
+    'Batches that an overload has refused, and that their producers must send again',
+    'cause',
+    ({ counts }) => counts.refusedBatches,
+  ),
   write_step_duration_seconds: byKey(
     'Time of a step of an object',
     'step',

@@ -1,7 +1,7 @@
 /**
  * Produce: has each batch checked (log/batch-checks.ts), gives it to its partition
  * (log/partition-log.ts tells the way from there), and answers when all are committed. A request's
- * `timeoutMs` limits only the wait for followers, as in Kafka, and there are none.
+ * `timeoutMs` tells how long its client waits, and so when an overload refuses its batches.
  */
 
 import { mapConcurrent } from 'waymark/internal'
@@ -12,6 +12,7 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import { RecordsError } from '../log/record-checks.ts'
 import type { Candidates, RequestChecks } from '../log/request-checks.ts'
 import type { Claim } from '../log/state/admission.ts'
+import { SHED } from '../log/upload/shedder.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkFraming } from '../protocol/record-batch.ts'
@@ -50,6 +51,8 @@ type Outcome = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][
 interface Sender {
   readonly client: Client
   readonly acks: number
+  /** undefined: the client would not hear of a refusal, or not send the batch again. */
+  readonly timeoutMs: number | undefined
   readonly claim: Claim | undefined
   readonly checks: RequestChecks
   /** The loads of partitions that its batches have waited for, or still do. */
@@ -83,7 +86,8 @@ export const produce: Api<'Produce'> = {
           transactionalId === null
             ? undefined
             : { transactionalId, version: client.version, coordinator: broker.transactions }
-        const sender = { client, acks, claim, checks, loads: [] }
+        const timeoutMs = acks === 0 || !client.connection ? undefined : request.timeoutMs
+        const sender = { client, acks, timeoutMs, claim, checks, loads: [] }
         // Many clients send one batch in a request, and Promise.all() is slow for that.
         const outcomes =
           first.length === 1
@@ -216,7 +220,7 @@ async function append(
     }
     const batch = checks.admit(bytes, configs)
     const produced = new ProducedBatch(logs, client, topic, log, batch, claim)
-    const baseOffset = await logs.queue.add(client.connection ?? logs, produced)
+    const baseOffset = await produced.send(sender.timeoutMs)
     counts.addProduced(topicId, index, bytes.length, batch.recordCount)
     return {
       index,
@@ -232,6 +236,10 @@ async function append(
     const error = logs.refused.refuse(client.principal, name, data, thrown)
     const refusal = refusalOf(index, error, WITH_START.has(error.code) ? (log?.start ?? -1) : -1)
     refusals.add('Produce', client, refusal, `${name}-${index}`)
+    if (thrown !== SHED) return refusal
+    counts.refusedBatches.bucket++
+    // The request keeps its memory during the pause.
+    if (!client.room?.isInTheWay) await logs.admission.shedder.pause()
     return refusal
   }
 }

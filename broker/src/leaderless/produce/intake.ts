@@ -5,14 +5,18 @@
  *  1. Only a batch that append() accepts joins an object, so none fails another client's batch.
  *  2. A batch counts against the memory until it has its result. None waits for memory.
  *  3. At the deadline of close(), every batch has its result.
+ *  4. An overload refuses a batch before it is copied (shedder.ts). It refuses none of a program
+ *     that relies on ready() instead, because such a program may never send a batch again.
  */
 import { isUint8Array } from 'node:util/types'
 import type { PartitionRoute } from 'waymark'
 import { clock, copyBytes } from 'waymark/internal'
 import type { TopicLimits } from '../../log/record-checks.ts'
+import { type Offer, SHED, Shedder } from '../../log/upload/shedder.ts'
 import { release } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { checkBatch, checkFraming, RecordBatch } from '../../protocol/record-batch.ts'
+import { keyOf } from '../../upkeep/parts.ts'
 import { Condition } from '../collections.ts'
 import { BATCH_BYTES_MAX, failureOf, type LogParts, type WritableStore } from '../parts.ts'
 import type { ProduceOptions, ProduceResult } from '../types.ts'
@@ -43,6 +47,7 @@ export class Intake {
   readonly #limits: TopicLimits
   readonly #sequences: Sequences
   readonly #uploader: Uploader
+  readonly #shedder: Shedder
   readonly #checks: BatchChecks<Received>
   readonly #timeAt: TimeAt
   /** The batches without a result. */
@@ -50,6 +55,8 @@ export class Intake {
   readonly #shardBytes: number[]
   #usedBytes = 0
   readonly #freed = new Condition()
+  /** The program has called ready() without a timeout. */
+  #isPaced = false
 
   constructor(parts: LogParts<WritableStore>, timeAt: TimeAt) {
     this.#timeAt = timeAt
@@ -64,6 +71,7 @@ export class Intake {
     }
     this.#sequences = new Sequences(parts)
     this.#uploader = new Uploader(parts, new Committer(parts, this.#sequences))
+    this.#shedder = new Shedder(this.#uploader.backlog)
     this.#shardBytes = new Array(parts.store.shardCount).fill(0)
     this.#checks = new BatchChecks(parts, {
       admit: (entry, batch) => this.#admit(entry, batch),
@@ -93,25 +101,84 @@ export class Intake {
     const sent = Buffer.from(records.buffer, records.byteOffset, records.length)
     checkFraming(sent)
     if (sent.length > limits.maxMessageBytes) checkBatch(sent, limits.maxMessageBytes)
+    const timeoutMs = options?.timeoutMs ?? (this.#isPaced ? Number.POSITIVE_INFINITY : undefined)
+    const isShedding = timeoutMs !== Number.POSITIVE_INFINITY && this.#shedder.isShedding(timeoutMs)
+    const onResult = isShedding ? this.#shedder.admit(offerOf(route, sent, options)) : undefined
+    if (isShedding && onResult === undefined) return this.#shed(route, sent)
     if (!this.#hasRoom(route.shard, sent.length + ENTRY_BYTES)) {
-      this.#sequences.forget(route, new RecordBatch(sent).producerId)
+      this.#onRefused('memory', route, sent)
+      onResult?.()
+      // A caller that names a timeout has clients that send the batch again.
+      if (Number.isFinite(timeoutMs)) this.#shedder.refuse(offerOf(route, sent, options))
       const message = `the batches of shard ${route.shard} have filled their part of bufferBytesMax`
       throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
     }
     const batch = new RecordBatch(this.#copyOf(sent))
     this.#count(route.shard, sent.length + ENTRY_BYTES)
-    return this.#enter(route, batch, limits)
+    const result = this.#enter(route, batch, limits)
+    return onResult === undefined ? result : result.finally(onResult)
+  }
+
+  #onRefused(cause: 'bucket' | 'memory', route: PartitionRoute, sent: Buffer): void {
+    this.#sequences.forget(route, new RecordBatch(sent).producerId)
+    this.#parts.observer.counts.refusedBatches[cause]++
+  }
+
+  #shed(route: PartitionRoute, sent: Buffer): Promise<ProduceResult> {
+    const begunAt = clock.monotonicMs()
+    this.#onRefused('bucket', route, sent)
+    return this.#shedder.pause().then(() => {
+      this.#parts.observer.counts.addRequest('Produce', SHED.code, begunAt)
+      return failedProduce(SHED)
+    })
   }
 
   /** See LeaderlessLog.ready(). */
-  async ready(route: PartitionRoute): Promise<void> {
-    const { shard } = route
+  async ready(route: PartitionRoute, timeoutMs: number | undefined): Promise<void> {
+    if (timeoutMs === undefined) {
+      this.#isPaced = true
+      if (this.#uploader.backlog.isOverloaded) await this.#whenExcessIsUploaded()
+      return await this.#whenRoom(route, () => false)
+    }
+    if (this.#checks.backlogOf(route) === undefined && this.#hasHalfLeft(route)) return
+    await new Promise<void>(resolve => {
+      let isOver = false
+      const end = (): void => {
+        isOver = true
+        clock.clear(timer)
+        resolve()
+      }
+      const timer = clock.setTimeout(end, timeoutMs)
+      void this.#whenRoom(route, () => isOver).then(end)
+    })
+  }
+
+  /** Batches that come later do not prolong the wait, so other producers cannot starve it. */
+  async #whenExcessIsUploaded(): Promise<void> {
+    const { backlog, uploads } = this.#uploader
+    const dueBytes = backlog.endedBytes + backlog.excessBytes
+    while (backlog.endedBytes < dueBytes && backlog.excessBytes > 0) {
+      await Promise.race([uploads.ended.wait(), this.#freed.wait()])
+    }
+  }
+
+  async #whenRoom(route: PartitionRoute, isOver: () => boolean): Promise<void> {
     await this.#checks.backlogOf(route)
-    while (!this.#hasRoom(shard, this.#shardBytes[shard])) await this.#freed.wait()
+    while (!this.#hasHalfLeft(route) && !isOver()) await this.#freed.wait()
+  }
+
+  #hasHalfLeft({ shard }: PartitionRoute): boolean {
+    return this.#hasRoom(shard, this.#shardBytes[shard])
+  }
+
+  /** Changes while uploads advance. */
+  get progress(): number {
+    return this.#uploader.uploads.progress
   }
 
   /** Resolves when all batches have their results. */
   async close(): Promise<void> {
+    this.#shedder.close()
     await this.#checks.drained()
     this.#uploader.sealAll()
     while (this.#open.size > 0) await this.#freed.wait()
@@ -200,6 +267,13 @@ export class Intake {
     release(entry.batch.bytes)
     entry.fail(error)
   }
+}
+
+function offerOf(route: PartitionRoute, sent: Buffer, options?: ProduceOptions): Offer {
+  const [batch, partition] = [new RecordBatch(sent), keyOf(route)]
+  const { producerId } = batch
+  const sender = producerId < 0 ? `client ${options?.client ?? partition}` : `${producerId}`
+  return { sender, partition, batch }
 }
 
 function checkProducer({ isTransactional, producerId, producerEpoch }: RecordBatch): void {

@@ -9,11 +9,15 @@
  *  3. A request holds its body until it has ended, also after its upload was given up.
  */
 import { clock } from 'waymark/internal'
+import type { UploadBacklog } from '../../log/upload/upload-backlog.ts'
 import { hold, release } from '../../memory/buffer-pool.ts'
+import { Condition } from '../collections.ts'
 import type { LogParts, WritableStore } from '../parts.ts'
 
 /** Quicker failures build no queue, and younger uploads may have begun after the outage. */
 const SLOW_MS = 5000
+/** The places of a store on S3 by default. A directory has fewer, but takes small puts in bulk. */
+const PLACES_MIN = 24
 const PUT_OPTIONS = { lend: true, overload: 'wait', awaitRunning: true } as const
 
 interface OpenUpload {
@@ -22,10 +26,16 @@ interface OpenUpload {
 }
 
 export class OpenUploads {
+  /** It is notified when an upload has ended. */
+  readonly ended: Condition = new Condition()
+  readonly #backlog: UploadBacklog
   readonly #parts: LogParts<WritableStore>
   readonly #open = new Set<OpenUpload>()
+  #storedCount = 0
+  #putSteps = 0
 
-  constructor(parts: LogParts<WritableStore>) {
+  constructor(parts: LogParts<WritableStore>, backlog: UploadBacklog) {
+    this.#backlog = backlog
     this.#parts = parts
     const { deadline } = parts
     deadline.addEventListener('abort', () => {
@@ -33,21 +43,44 @@ export class OpenUploads {
     })
   }
 
+  get isIdle(): boolean {
+    return this.#open.size === 0
+  }
+
+  /** Whether a further upload would only wait in the store. */
+  get isFull(): boolean {
+    const { size } = this.#open
+    return size >= PLACES_MIN && size >= (this.#parts.store.host?.bucket?.putPlaces ?? 0)
+  }
+
+  /** Changes while uploads advance. The whole store's steps count only beside an open upload. */
+  get progress(): number {
+    if (this.#open.size > 0) this.#putSteps = this.#parts.store.host?.bucket?.putSteps ?? 0
+    return this.#storedCount + this.#putSteps
+  }
+
   put(objectId: string, body: Buffer): Promise<void> {
     const { store, observer, deadline } = this.#parts
     return new Promise((resolve, reject) => {
       deadline.throwIfAborted()
       const queued = new AbortController()
+      const onEnded = this.#backlog.begin(body.length)
+      const end = (isStored: boolean): void => {
+        if (!this.#open.delete(upload)) return
+        if (isStored) this.#storedCount++
+        onEnded(isStored)
+        this.ended.notify()
+      }
       const upload: OpenUpload = {
         begunAt: clock.monotonicMs(),
         giveUp: error => {
-          this.#open.delete(upload)
+          end(false)
           queued.abort(error)
           reject(error)
         },
       }
       const onStored = (): void => {
-        this.#open.delete(upload)
+        end(true)
         observer.counts.steps.upload.addSince(upload.begunAt)
         resolve()
       }

@@ -7,9 +7,13 @@
  *  1. A shard's batches take their place among its commits when they are sealed.
  *  2. A shared id may wait for any shard. If it is late, each shard gets an object of its own.
  *  3. An object is in the cache before it is committed, and only the cache holds it from then on.
+ *  4. An interval lasts until the store has a place for its upload. So a slow bucket gets larger
+ *     objects, and no queue of small ones.
  */
 import { type AppendBatch, roomOf } from 'waymark'
 import { clock, copyBytes, networkLimitMs, type Timer } from 'waymark/internal'
+import { UploadBacklog } from '../../log/upload/upload-backlog.ts'
+import { UploadInterval } from '../../log/upload/upload-interval.ts'
 import { release } from '../../memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
@@ -40,22 +44,30 @@ interface Section {
 type Upload = Promise<Uploaded | KafkaError>
 
 export class Uploader {
+  readonly backlog: UploadBacklog
+  readonly uploads: OpenUploads
+  readonly #interval: UploadInterval
   readonly #parts: LogParts<WritableStore>
   readonly #committer: Committer
-  readonly #uploads: OpenUploads
   /** The open section of each shard. One timer seals them all, so a request waits one interval. */
   readonly #open = new Map<number, Section>()
   #openBytes = 0
+  /** The bytes of sealed sections whose uploads are about to begin. */
+  #sealedBytes = 0
   /** It changes only between intervals, because separate sections may exceed one object. */
   #isSharing = false
   /** While shared ids are late, an object takes one only from the stock. */
   #areIdsLate = false
   #timer: Timer | undefined
+  /** The interval is over, and waits for the end of an upload. */
+  #isHeld = false
 
   constructor(parts: LogParts<WritableStore>, committer: Committer) {
     this.#parts = parts
     this.#committer = committer
-    this.#uploads = new OpenUploads(parts)
+    this.#interval = new UploadInterval(parts.options.uploadIntervalMs, parts.store.host?.bucket)
+    this.backlog = new UploadBacklog(() => this.#openBytes + this.#sealedBytes, this.#interval)
+    this.uploads = new OpenUploads(parts, this.backlog)
   }
 
   add(entry: Entry): void {
@@ -68,9 +80,19 @@ export class Uploader {
     this.#openBytes += entry.sizeBytes
     const objectBytes = this.#isSharing ? this.#openBytes : section.sizeBytes
     if (objectBytes < options.objectBytesMax && section.entries.length < BATCHES_MAX) {
-      this.#timer ??= clock.setTimeout(() => this.sealAll(), options.uploadIntervalMs)
+      this.#timer ??= clock.setTimeout(() => void this.#endInterval(), this.#interval.ms)
     } else if (this.#isSharing) this.sealAll()
     else this.#seal([section])
+  }
+
+  async #endInterval(): Promise<void> {
+    if (this.#isHeld) return
+    this.#isHeld = true
+    const { uploads } = this
+    while (uploads.isFull || (!uploads.isIdle && this.#interval.isStretched))
+      await uploads.ended.wait()
+    this.#isHeld = false
+    this.sealAll()
   }
 
   sealAll(): void {
@@ -87,7 +109,11 @@ export class Uploader {
       clock.clear(this.#timer)
       this.#timer = undefined
     }
-    const uploads = this.#beginUploads(sections)
+    const sizeBytes = bytesOf(sections)
+    this.#sealedBytes += sizeBytes
+    const uploads = this.#beginUploads(sections).finally(() => {
+      this.#sealedBytes -= sizeBytes
+    })
     for (const [i, { entries }] of sections.entries()) {
       void this.#committer.commit(
         entries,
@@ -132,7 +158,7 @@ export class Uploader {
     const { cache, observer } = this.#parts
     try {
       const objectId = await id
-      await this.#uploads.put(objectId, body)
+      await this.uploads.put(objectId, body)
       cache.keep(objectId, body)
       return objectId
     } catch (error) {

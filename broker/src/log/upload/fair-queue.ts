@@ -9,12 +9,15 @@
  *     does. So it cannot slip between batches that resume in their partition.
  *  3. Virtual time rises with each entry that goes, so nobody starves.
  *  4. The memory for requests bounds the entries.
+ *  5. When a sender's first entry expires, all its entries that can expire do so with it. None of
+ *     them may overtake the first, which its sender will bring again.
  */
-import { clock, Queue } from 'waymark/internal'
+import { clock, Queue, type Timer } from 'waymark/internal'
 
 /** A sender waits while so many of its bytes are in their partitions without offsets. */
 const UNASSIGNED_BYTES_MAX = 2 * 1024 * 1024
 const ENTRIES_A_TURN = 512
+const SWEEP_MS = 500
 
 export interface Entry<T> {
   readonly sizeBytes: number
@@ -25,6 +28,10 @@ export interface Entry<T> {
    * @param onAssigned to call when the bytes count where hasRoom() sees them
    */
   go(onAssigned: () => void): Promise<T>
+  /** By clock.monotonicMs(). From then on it is refused instead of waiting. Default: never. */
+  readonly expiresAt?: number | undefined
+  /** Is called in place of go(). @returns the error of its outcome */
+  expire?(): unknown
 }
 
 class Sender {
@@ -45,6 +52,7 @@ export class FairQueue {
   #passingBytes = 0
   #isDue = false
   #isClosed = false
+  #sweep: Timer | undefined
 
   /** @param passingBytesMax the limit of the small entries that go without room */
   constructor(passingBytesMax: number) {
@@ -76,7 +84,10 @@ export class FairQueue {
         sizeBytes: entry.sizeBytes,
         hasRoom: () => entry.hasRoom(),
         go: onAssigned => entry.go(onAssigned).then(resolve, reject),
+        expiresAt: entry.expiresAt,
+        expire: () => reject(entry.expire?.()),
       })
+      if (entry.expiresAt !== undefined) this.#sweepLater()
       if (sender.entries.length > 1) return
       this.#enlist(sender)
       if (this.#mayGo(sender)) this.advanceSoon()
@@ -96,7 +107,34 @@ export class FairQueue {
   /** All entries go now, and later ones at once. */
   close(): void {
     this.#isClosed = true
+    clock.clear(this.#sweep)
     this.#advance(Number.POSITIVE_INFINITY)
+  }
+
+  #sweepLater(): void {
+    this.#sweep ??= clock
+      .setTimeout(() => {
+        this.#sweep = undefined
+        const now = clock.monotonicMs()
+        const late = this.#waiting.filter(({ entries }) => (entries.peek()?.expiresAt ?? now) < now)
+        for (const sender of late) this.#expire(sender)
+        if (!this.isEmpty) this.#sweepLater()
+      }, SWEEP_MS)
+      .unref()
+  }
+
+  #expire(sender: Sender): void {
+    const { entries } = sender
+    this.#waiting.splice(this.#waiting.indexOf(sender), 1)
+    sender.dueAt -= (entries.peek() as Entry<unknown>).sizeBytes
+    for (let count = entries.length; count > 0; count--) {
+      const entry = entries.shift() as Entry<unknown>
+      if (entry.expiresAt === undefined) entries.push(entry)
+      else entry.expire?.()
+    }
+    if (entries.length === 0) return
+    this.#enlist(sender)
+    this.advanceSoon()
   }
 
   #senderOf(from: object): Sender {

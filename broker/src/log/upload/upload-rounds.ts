@@ -5,6 +5,9 @@
 import { clock, type Timer } from 'waymark/internal'
 import { bodiesOf, type Extent, type ObjectBody } from './object-body.ts'
 import { STEP_WORK_MAX } from './open-objects.ts'
+import type { UploadInterval } from './upload-interval.ts'
+
+type Interval = Pick<UploadInterval, 'ms' | 'isStretched'>
 
 /** Takes a shard's open object. undefined: it has nothing to upload. */
 export type Seal = () => Sealed | undefined
@@ -29,7 +32,7 @@ const STRETCH_RATIO_MAX = 12
 const STRETCHED_MS_MAX = 12
 
 export class UploadRounds {
-  readonly #intervalMs: number
+  readonly #interval: Interval
   readonly #isDisk: boolean
   /** The interval after the last round that has ended. */
   #stretchedMs = 0
@@ -41,11 +44,11 @@ export class UploadRounds {
   #isDue = false
 
   /**
-   * @param intervalMs from the beginning of a round to that of the next
+   * @param interval from the beginning of a round to that of the next
    * @param isDisk a disk syncs one file after the other, so it gets one round at a time
    */
-  constructor(intervalMs: number, isDisk: boolean) {
-    this.#intervalMs = intervalMs
+  constructor(interval: number | Interval, isDisk: boolean) {
+    this.#interval = typeof interval === 'number' ? { ms: interval, isStretched: false } : interval
     this.#isDisk = isDisk
   }
 
@@ -74,7 +77,7 @@ export class UploadRounds {
   #schedule(): void {
     if (this.#isDue || this.#waiting.size === 0) return
     const diskMs = this.#underWay > 0 ? BUSY_MS : this.#stretchedMs
-    const intervalMs = Math.max(this.#intervalMs, this.#isDisk ? diskMs : 0)
+    const intervalMs = Math.max(this.#interval.ms, this.#isDisk ? diskMs : 0)
     const waitMs = this.#begunAt + intervalMs - clock.monotonicMs()
     if (waitMs > 0) {
       this.#timer = clock.setTimeout(this.#begin, waitMs)
@@ -103,6 +106,8 @@ export class UploadRounds {
     this.#isDue = false
     this.#timer = undefined
     if (this.#waiting.size === 0) return
+    // The end of the round under way schedules the next.
+    if (this.#underWay > 0 && this.#interval.isStretched) return
     const objects = this.#sealSome()
     const bodies = bodiesOf(objects.map(({ extents }) => extents))
     // The shards that are left have waited long enough, and begin their round in the next turn.
@@ -113,7 +118,7 @@ export class UploadRounds {
     this.#underWay++
     void Promise.all(objects.map(({ upload }, i) => upload(bodies[i]))).then(() => {
       this.#underWay--
-      const longestMs = Math.min(STRETCHED_MS_MAX, STRETCH_RATIO_MAX * this.#intervalMs)
+      const longestMs = Math.min(STRETCHED_MS_MAX, STRETCH_RATIO_MAX * this.#interval.ms)
       const stretchedMs = Math.min(longestMs, STRETCH * (clock.monotonicMs() - begunAt))
       this.#stretchedMs = this.#waiting.size > 0 ? stretchedMs : 0
       this.#stopTimer()

@@ -48,6 +48,8 @@ export interface CountedUpload {
 }
 
 export class UploadWindow {
+  /** Makes the slots smaller, for a link on which a usual object takes too long. */
+  slotBytesMax: number = Number.POSITIVE_INFINITY
   readonly #objectBytesMax: number
   readonly #users: WindowUsers
   /** So many objects may be under way. 1: the rate alone is being measured. */
@@ -82,7 +84,8 @@ export class UploadWindow {
 
   /** The room of one object. A narrow window has this much gathered by all shards together. */
   get slotBytes(): number {
-    return Math.max(SLOT_BYTES_MIN, this.#objectBytesMax * (this.isNarrow ? NARROW_SHARE : 1))
+    const usualBytes = this.#objectBytesMax * (this.isNarrow ? NARROW_SHARE : 1)
+    return Math.max(SLOT_BYTES_MIN, Math.min(this.slotBytesMax, usualBytes))
   }
 
   /** Whether a full object may begin. @param isIdle its shard has no upload under way */

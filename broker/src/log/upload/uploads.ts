@@ -1,6 +1,7 @@
 /**
  * Puts the broker's objects into the bucket, under ids that were preregistered before. All shards
- * share one window (upload-window.ts), and one queue in front of it (fair-queue.ts).
+ * share one window (upload-window.ts), and one queue in front of it (fair-queue.ts). In an
+ * overload, one shedder (shedder.ts) keeps that queue short.
  */
 
 import type { Metastore } from 'waymark'
@@ -8,11 +9,16 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { FairQueue } from './fair-queue.ts'
 import type { Droppable, ObjectBody } from './object-body.ts'
 import { IDS_KEPT_MS } from './run-ids.ts'
+import { Shedder } from './shedder.ts'
+import { UploadBacklog } from './upload-backlog.ts'
+import { UploadInterval } from './upload-interval.ts'
 import { UploadWindow } from './upload-window.ts'
 
 /** Small batches that pass the queue may have this part of an object. */
 const PASSING_SHARE = 1 / 4
 const PASSING_BYTES_MIN = 256 * 1024
+/** In an overload, a slot takes the link this part of the clients' timeout. */
+const SLOT_TIME = 1 / 15
 
 /** A run (shard-log.ts). */
 interface Gatherer {
@@ -23,14 +29,25 @@ interface Gatherer {
 export class Uploads {
   readonly queue: FairQueue
   readonly window: UploadWindow
+  readonly interval: UploadInterval
+  readonly shedder: Shedder
   /** The runs that have not ended. */
   readonly runs: Set<Gatherer> = new Set()
   /** The bytes in the open objects of all runs. */
   gatheredBytes = 0
+  /** The bytes of the batches that the shedder has let pass, and that have no offsets yet. */
+  admittedBytes = 0
   readonly #store: Metastore
+  readonly #backlog: UploadBacklog
 
-  constructor(store: Metastore, objectBytesMax: number) {
+  constructor(store: Metastore, objectBytesMax: number, intervalMs = 0) {
     this.#store = store
+    this.interval = new UploadInterval(intervalMs, store.host?.bucket)
+    // Awaited batches pass the unsettled ones, which are all that gathers beyond a slot.
+    const waitingBytes = (): number =>
+      this.admittedBytes + Math.min(this.gatheredBytes, this.window.slotBytes)
+    this.#backlog = new UploadBacklog(waitingBytes, this.interval)
+    this.shedder = new Shedder(this.#backlog)
     this.queue = new FairQueue(Math.max(PASSING_BYTES_MIN, objectBytesMax * PASSING_SHARE))
     this.window = new UploadWindow(objectBytesMax, {
       isWaiting: () => !this.queue.isEmpty,
@@ -59,21 +76,34 @@ export class Uploads {
     run: Droppable,
   ): Promise<string | KafkaError> {
     const counted = this.window.begin(body.sizeBytes)
+    let onEnded: ((isStored: boolean) => void) | undefined
+    let isStored = false
     // The failure is thrown below, perhaps some turns later.
     objectId.catch(() => {})
     try {
       return await body.lend(async pieces => {
         const id = await objectId
         counted.onSent()
+        onEnded = this.#backlog.begin(body.sizeBytes)
         // The store repeats a slow request by itself.
         await this.#store.objects.put(id, pieces, { lend: true, overload: 'wait' })
+        isStored = true
         return id
       }, run)
     } catch (error) {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     } finally {
+      onEnded?.(isStored)
+      this.#fitSlots()
       counted.onEnded()
     }
+  }
+
+  /** A batch waits for a few slots even when nothing is queued. */
+  #fitSlots(): void {
+    const { isOverloaded, rate, timeoutMs } = this.#backlog
+    const fits = isOverloaded && rate > 0
+    this.window.slotBytesMax = fits ? rate * SLOT_TIME * timeoutMs : Number.POSITIVE_INFINITY
   }
 }
 

@@ -1,0 +1,192 @@
+/**
+ * Tells how long a batch that is accepted now would wait for the bucket, and whether that is an
+ * overload. The backlog is the bytes that are accepted and not uploaded. Commits do not count, so a
+ * shard that is down causes no overload for the others.
+ *
+ * Invariants
+ *  1. Only a backlog that has stood for a while begins an overload, and only at the rate measured
+ *     meanwhile. The rate of a light load is no limit of the link, so a burst or a straggler on a
+ *     healthy bucket begins none.
+ *  2. An overload lasts while batches are refused. Their retries would refill the backlog at once.
+ *  3. The limits leave room for the bucket's latency. Otherwise each cut of the backlog would lower
+ *     the measured rate, and so cause the next cut.
+ */
+import { clock } from 'waymark/internal'
+
+/** The request timeout of Java, librdkafka and kafkajs. */
+const USUAL_TIMEOUT_MS = 30_000
+/** A request's timeout is not always the client's own, so only this range is believed. */
+const TIMEOUT_MS_MIN = 5000
+const TIMEOUT_MS_MAX = 120_000
+/** The shortest timeout of the clients counts for so long after its last request. */
+const TIMEOUT_KEPT_MS = 60_000
+
+/** The marks are parts of the timeout. A backlog stands after two usual uploads, within these. */
+const STANDING_MIN = 1 / 15
+const STANDING_MAX = 1 / 5
+/** An overload begins at this wait, and ends after this time without a refusal. */
+const ONSET = 2 / 5
+const CALM = 1 / 2
+/** In an overload, all batches are taken below the low mark. The high one is so much above it. */
+const LOW_MIN = 1 / 10
+const LOW_MAX = 1 / 2
+const SPAN = 1 / 5
+/** From this wait on, no batch is taken. */
+const HOPELESS = 3 / 4
+
+const PRESSURE_MAX = 16
+/** So few bytes are no overload, and the time of their upload is the bucket's latency. */
+const LIGHT_BYTES = 1024 * 1024
+
+/** The time after which a request's client gives up. */
+export function patienceOf(timeoutMs: number | undefined): number {
+  if (timeoutMs === undefined || timeoutMs <= 0) return USUAL_TIMEOUT_MS
+  return Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, timeoutMs))
+}
+
+export class UploadBacklog {
+  /** The bytes of the uploads that have ended, with or without success. */
+  endedBytes = 0
+  readonly #waitingBytes: () => number
+  readonly #interval: { readonly ms: number }
+  #timeoutMs = USUAL_TIMEOUT_MS
+  #timeoutAt = Number.NEGATIVE_INFINITY
+  #isOverloaded = false
+  #refusedAt = 0
+  #uploadingBytes = 0
+  /** The integral of #uploadingBytes over time, until #changedAt. */
+  #byteMs = 0
+  #changedAt = 0
+  /** When an upload last ended, or one began on an idle link. */
+  #movedAt = 0
+  /** The backlog of #markedAt is gone when `endedBytes` reaches #markBytes. */
+  #markBytes = 0
+  #markedAt = 0
+  /** The durations of recent uploads, and the mean bytes under way meanwhile, weighted by size. */
+  #durations = 0
+  #loads = 0
+  /** Follows the quickest recent uploads. */
+  #usualMs: number | undefined
+  #latencyMs = 0
+
+  /** @param waitingBytes gives the bytes that are accepted, and whose upload has not begun */
+  constructor(waitingBytes: () => number, interval: { readonly ms: number }) {
+    this.#waitingBytes = waitingBytes
+    this.#interval = interval
+  }
+
+  /** The shortest timeout of the recent requests. */
+  get timeoutMs(): number {
+    return this.#timeoutMs
+  }
+
+  /** As of the last request or upload. */
+  get isOverloaded(): boolean {
+    return this.#isOverloaded
+  }
+
+  /** The bytes in a millisecond of all uploads together (Little's law); 0: unknown. */
+  get rate(): number {
+    return this.#durations > 0 ? this.#loads / this.#durations : 0
+  }
+
+  /** The expected wait of a new batch. It is at least the time in which no upload has ended. */
+  get waitMs(): number {
+    const stillMs = this.#uploadingBytes > 0 ? clock.monotonicMs() - this.#movedAt : 0
+    return Math.max(stillMs, this.rate > 0 ? this.#sizeBytes / this.rate : 0)
+  }
+
+  /** How choosy to be: 0 up to the low mark, 1 halfway to the high one, and infinite at the end. */
+  get pressure(): number {
+    const [waitMs, lowMs] = [this.waitMs, this.#lowMs]
+    if (waitMs <= lowMs) return 0
+    if (waitMs >= HOPELESS * this.#timeoutMs) return Number.POSITIVE_INFINITY
+    const leftMs = lowMs + SPAN * this.#timeoutMs - waitMs
+    return leftMs > 0 ? Math.min(PRESSURE_MAX, (waitMs - lowMs) / leftMs) : PRESSURE_MAX
+  }
+
+  /** In an overload, the bytes above the low mark. */
+  get excessBytes(): number {
+    return this.#isOverloaded ? Math.max(0, this.#sizeBytes - this.rate * this.#lowMs) : 0
+  }
+
+  /** A batch has come. @param patienceMs from patienceOf() */
+  onRequest(patienceMs: number): void {
+    const now = clock.monotonicMs()
+    if (patienceMs <= this.#timeoutMs || now - this.#timeoutAt > TIMEOUT_KEPT_MS) {
+      this.#timeoutMs = patienceMs
+      this.#timeoutAt = now
+    }
+    this.#judge(now)
+  }
+
+  /** A batch was refused because the bucket is behind. */
+  onRefused(): void {
+    this.#isOverloaded = true
+    this.#refusedAt = clock.monotonicMs()
+  }
+
+  /** An upload goes to the store. @returns the function to call at its end */
+  begin(sizeBytes: number): (isStored: boolean) => void {
+    const begunAt = this.#add(sizeBytes)
+    const byteMs = this.#byteMs
+    if (this.#uploadingBytes === sizeBytes) this.#movedAt = begunAt
+    return isStored => {
+      const now = this.#add(-sizeBytes)
+      const tookMs = now - begunAt
+      this.#movedAt = now
+      this.endedBytes += sizeBytes
+      if (isStored && tookMs > 0) this.#measure(sizeBytes, tookMs, (this.#byteMs - byteMs) / tookMs)
+      if (!this.#isOverloaded && (!this.#stands(now) || this.#sizeBytes === 0)) {
+        this.#durations = 0
+        this.#loads = 0
+      }
+      this.#judge(now)
+    }
+  }
+
+  get #sizeBytes(): number {
+    return this.#uploadingBytes + this.#waitingBytes()
+  }
+
+  get #lowMs(): number {
+    const neededMs = 1.5 * this.#latencyMs + this.#interval.ms
+    return Math.min(LOW_MAX * this.#timeoutMs, Math.max(LOW_MIN * this.#timeoutMs, neededMs))
+  }
+
+  /** @returns the present time */
+  #add(sizeBytes: number): number {
+    const now = clock.monotonicMs()
+    this.#byteMs += this.#uploadingBytes * (now - this.#changedAt)
+    this.#changedAt = now
+    this.#uploadingBytes += sizeBytes
+    return now
+  }
+
+  #measure(sizeBytes: number, tookMs: number, loadBytes: number): void {
+    // The past fades as the uploads under way are replaced, however quickly that happens.
+    const kept = Math.exp(-sizeBytes / loadBytes)
+    this.#durations = kept * this.#durations + sizeBytes * tookMs
+    this.#loads = kept * this.#loads + sizeBytes * loadBytes
+    this.#usualMs = Math.min(tookMs, 1.01 * (this.#usualMs ?? tookMs))
+    this.#latencyMs = loadBytes <= LIGHT_BYTES ? tookMs : Math.min(tookMs, this.#latencyMs)
+  }
+
+  #stands(now: number): boolean {
+    const usualMs = Math.min(STANDING_MAX * this.#timeoutMs, 2 * (this.#usualMs ?? 0))
+    const slowMs = Math.max(STANDING_MIN * this.#timeoutMs, usualMs)
+    return now - this.#markedAt > slowMs + this.#interval.ms
+  }
+
+  #judge(now: number): void {
+    const sizeBytes = this.#sizeBytes
+    if (this.endedBytes >= this.#markBytes || sizeBytes === 0) {
+      this.#markBytes = this.endedBytes + sizeBytes
+      this.#markedAt = now
+    }
+    if (!this.#isOverloaded && (sizeBytes <= LIGHT_BYTES || !this.#stands(now))) return
+    const onsetMs = Math.max(ONSET * this.#timeoutMs, this.#lowMs + SPAN * this.#timeoutMs)
+    if (this.waitMs > onsetMs) this.onRefused()
+    else if (now - this.#refusedAt > CALM * this.#timeoutMs) this.#isOverloaded = false
+  }
+}
