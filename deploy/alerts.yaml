@@ -90,6 +90,14 @@ groups:
           summary: "Requests of {{ $labels.instance }} to the bucket fail"
           description: They are retried. Check the credentials and the rate limits of the bucket.
 
+      - alert: WaymarkBucketThrottles
+        expr: rate(waymark_bucket_throttled_requests_total[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The bucket throttles the requests of {{ $labels.instance }}"
+          description: Writes and maintenance slow down. Raise the bucket's request limit, or a broker's uploadIntervalMs.
+
       - alert: WaymarkCallsFail
         expr: sum by (job, instance, code) (rate(waymark_calls_total{code=~"UNAVAILABLE|INDETERMINATE|OVERLOADED|CORRUPTION"}[2m])) > 0
         for: 5m

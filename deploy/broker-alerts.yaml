@@ -27,6 +27,14 @@ groups:
           summary: "{{ $labels.instance }} gives up batches after a failed {{ $labels.cause }}"
           description: Producers retry them, so those that are not idempotent may write duplicates. Read the broker's log for the error.
 
+      - alert: WaymarkBrokerOverloaded
+        expr: rate(waymark_broker_refused_batches_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses batches, because its {{ $labels.cause }} is overloaded"
+          description: Producers retry them, and fall behind. Add brokers or bandwidth, or let the producers compress. If only the memory is full, look for a shard that is down.
+
       - alert: WaymarkBrokerUnsettledOld
         expr: waymark_broker_unsettled_age_seconds > 30
         for: 2m

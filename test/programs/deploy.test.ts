@@ -90,6 +90,7 @@ test('Prometheus takes all queries; each alert fires for a sick node only', {
     ['waymark_shard_slowed{', '0+0', '1+0'],
     ['waymark_bucket_request_failures_total{', '0+1', '0+20'],
     ['waymark_bucket_request_duration_seconds_count{', '0+100', '0+100'],
+    ['waymark_bucket_throttled_requests_total{', '0+1', '0+20'],
     ['waymark_calls_total{code="UNAVAILABLE",', '3+0', '3+3'],
     ['waymark_event_loop_delay_seconds{percentile="99",', '0.01+0', '0.3+0'],
     ['waymark_event_loop_stalls_total{', '1+0', '1+0x20 2+0'],

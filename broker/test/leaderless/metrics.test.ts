@@ -79,7 +79,7 @@ test('the alerts find their series, and that of the memory is full when batches 
   const served = alerts.filter(({ expr }) => expr.match(/waymark_\w+/g)?.every(n => names.has(n)))
   assert.equal(
     served.map(({ alert }) => alert.replace('WaymarkBroker', '')).join(' '),
-    'RequestsFail WritesSlow WritesAbandoned UpkeepBehind UpkeepFails BucketWasted MemoryFull',
+    'RequestsFail WritesSlow WritesAbandoned Overloaded UpkeepBehind UpkeepFails BucketWasted MemoryFull',
   )
 })
 

@@ -66,6 +66,7 @@ const CASES: Record<string, readonly (readonly [series: string, well: string, si
     ['ended_runs_total{cause="upload",', '5+0', '5+1'],
     ['ended_runs_total{cause="leadership",', '0+1', '0+1'],
   ],
+  Overloaded: [['refused_batches_total{cause="bucket",', '70+0', '70+9']],
   UnsettledOld: [['unsettled_age_seconds{', '0.3+0', '0+60']],
   GroupFallsBehind: [
     // The well group is far behind, and catches up.

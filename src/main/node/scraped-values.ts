@@ -107,6 +107,10 @@ export const COUNTERS: Table<Value> = {
     'Requests to the bucket that were hedged: sent again because they were slow',
     (_, { io }) => io.repeats,
   ],
+  waymark_bucket_throttled_requests_total: [
+    'Requests that the bucket has throttled, with the status 429 or 503',
+    (_, { io }) => io.signs.throttledRequests,
+  ],
   waymark_read_confirmations_total: [
     'Confirmations of linearizable reads that this node has requested from other members',
     (_, { clusterNode }) => clusterNode.node.readCounts().confirmations,

@@ -51,6 +51,8 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
   waymark_broker_write_step_duration_seconds:
     '`seal`: from its first batch until it takes no more. `upload`: the put. `ship`: until a ' +
     'restore could find it. `commit`: the write to the metastore',
+  waymark_broker_refused_batches_total:
+    '`bucket`: it would not take them in time. `memory`: a LeaderlessLog has filled `bufferBytesMax`',
   waymark_broker_ended_runs_total:
     'After a failed `upload` or `commit`, or because its `leadership` has moved',
   waymark_broker_unsettled_bytes: 'Only log-acknowledged topics have such batches',

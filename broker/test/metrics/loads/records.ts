@@ -1,11 +1,13 @@
 /** Known loads for the metrics of uploads, fetches, upkeep and read replicas. */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { clock } from 'waymark/internal'
 import { expectBetween, type KnownLoad, stopwatch } from '../../../../test/support/known-loads.ts'
 import { RECORD_GETS, RECORD_PUTS } from '../../../../test/support/test-bucket.ts'
+import { ERROR } from '../../../src/protocol/errors.ts'
 import { batchBytes } from '../../batches.ts'
 import { Scene } from '../../replica/scene.ts'
-import { call, startBroker, startCluster } from '../../support/kit.ts'
+import { call, startBroker, startCluster, until } from '../../support/kit.ts'
 
 const HOUR_MS = 3_600_000
 const VALUE = 'x'.repeat(2000)
@@ -13,6 +15,31 @@ const BATCH = { values: [VALUE, VALUE] }
 const BYTES = batchBytes({ ...BATCH, timestamps: [1, 1] }).length
 
 export const RECORD_LOADS: readonly KnownLoad[] = [
+  {
+    title: 'a batch behind a backlog that has stood for 25 s is refused',
+    metrics: ['refused_batches_total'],
+    async run(scrape) {
+      await using kit = await startBroker({ metastore: { repeatSlowRequests: false } })
+      await kit.createTopic('orders')
+      using held = kit.bucket.hold(RECORD_PUTS)
+      const waiting = []
+      for (let count = 1; count <= 2; count++) {
+        waiting.push(kit.produce('orders', { values: ['x'.repeat(900_000)] }))
+        await until(() => held.count === count)
+      }
+      const { monotonicMs } = clock
+      clock.monotonicMs = () => monotonicMs() + 25_000
+      try {
+        assert.equal((await kit.produce('orders', BATCH)).errorCode, ERROR.NOT_ENOUGH_REPLICAS)
+      } finally {
+        clock.monotonicMs = monotonicMs
+      }
+      const refused = (await scrape.now(kit.broker)).by('cause', 'refused_batches_total')
+      assert.deepEqual(refused, { bucket: 1, memory: 0 })
+      held.end()
+      await Promise.all(waiting)
+    },
+  },
   {
     title: 'three objects are uploaded, fetched and gathered, each with its bytes and requests',
     metrics: [

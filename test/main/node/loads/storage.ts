@@ -163,6 +163,7 @@ export const STORAGE_LOADS: readonly KnownLoad[] = [
     metrics: [
       ...['bucket_request_duration_seconds', 'bucket_bytes_total'],
       ...['bucket_request_failures_total', 'bucket_request_repeats_total'],
+      'bucket_throttled_requests_total',
     ],
     async run(scrape) {
       const bucket = new TestBucket()
@@ -189,6 +190,11 @@ export const STORAGE_LOADS: readonly KnownLoad[] = [
       const { put, get } = added('bucket_bytes_total')
       expectBetween(put, 1000, 1000 * repeats)
       expectBetween(get, 600, 300 * (repeats + 1))
+      assert.equal(after.sum('bucket_throttled_requests_total'), 0)
+      const slowDown = Object.assign(new Error('SlowDown'), { details: { status: 503 } })
+      bucket.fail({ method: 'get', key: `object/${id}`, times: 2 }, slowDown)
+      await store.objects.get(id, range)
+      assert.equal((await scrape.now(store)).sum('bucket_throttled_requests_total'), 2)
     },
   },
   {
