@@ -1,12 +1,13 @@
 /**
- * The marks of unfinished loads in the bucket. A mark has the id and the shards of one attempt, in
- * the format of cluster.json. It keeps nodes from creating an empty cluster under that id, and it
- * tells where an abandoned attempt has left tables.
+ * The marks of unfinished loads and restores in the bucket. A mark has the id and the shards of one
+ * attempt, in the format of cluster.json. It keeps nodes from creating an empty cluster under that
+ * id, and it tells where an abandoned attempt has left tables or origins.
  *
  * Invariants
- *  1. A load puts its mark before it reads a row, and removes it when the bucket has the cluster.
- *  2. Each attempt has shards of its own, and so a mark of its own. It puts that before it discards
- *     the previous attempt, so the id is never unguarded.
+ *  1. An attempt puts its mark before it reads a row or dataDir names it, and removes the mark when
+ *     the bucket has the cluster.
+ *  2. The id is never unguarded between two attempts. A load has new shards, and puts their mark
+ *     before it discards the previous attempt. A restore goes on with the same shards and mark.
  *  3. The shards of an attempt are deleted before its mark, and only if it was never published.
  *  4. A mark is void once a node has opened a cluster of its id. Older releases ignore marks.
  */
@@ -49,13 +50,13 @@ export async function unfinishedLoads(io: IoRunner, clusterId?: string): Promise
   return attempts
 }
 
-/** @throws CONFLICT while a load into this cluster id is unfinished */
+/** @throws CONFLICT while a load or restore into this cluster id is unfinished */
 export async function expectNoLoad(io: IoRunner, clusterId: string): Promise<void> {
   if ((await unfinishedLoads(io, clusterId)).length === 0) return
   throw conflict(
-    `the load of cluster ${clusterId} has not finished, so this node would lack the dump's data. ` +
-      'Wait for "waymark load", or run it again. To give the load up, run ' +
-      `"waymark retire ${clusterId}" with the config of the load or of the old cluster`,
+    `the load or restore of cluster ${clusterId} has not finished, so this node would lack its ` +
+      'data. Wait for that command, or run it again. To give it up, run ' +
+      `"waymark retire ${clusterId}" with the config that it had, or one of the old cluster`,
   )
 }
 
@@ -66,14 +67,24 @@ export async function isPublished(io: IoRunner, attempt: ClusterFile): Promise<b
 
 /** Removes the attempt's mark, and its tables and origins unless it was published. */
 export async function endLoad(io: IoRunner, attempt: ClusterFile): Promise<void> {
-  if (!(await isPublished(io, attempt))) {
-    const listings = await mapConcurrent(attempt.shards, SHARDS_AT_ONCE, shard =>
-      io.run({ type: 'keys', prefix: shardPrefix(shard) }),
-    )
-    const keys = listings.flat()
-    // An older release may have finished the attempt, and retired its cluster since.
-    const wasPublished = keys.some(key => manifestOfKey(key) ?? tailOfKey(key))
-    if (!wasPublished && keys.length > 0) await io.run({ type: 'deleteObjects', keys })
-  }
+  await clearAttempt(io, attempt)
   await io.run({ type: 'remove', keys: [loadMarkKey(attempt)] })
+}
+
+/** Ends all attempts of a published cluster's id: those in other dataDirs can no longer get it. */
+export async function endLoads(io: IoRunner, published: ClusterFile): Promise<void> {
+  await io.run({ type: 'remove', keys: [loadMarkKey(published)] })
+  for (const attempt of await unfinishedLoads(io, published.clusterId)) await endLoad(io, attempt)
+}
+
+/** Removes the attempt's tables and origins, unless it was published. */
+export async function clearAttempt(io: IoRunner, attempt: ClusterFile): Promise<void> {
+  if (await isPublished(io, attempt)) return
+  const listings = await mapConcurrent(attempt.shards, SHARDS_AT_ONCE, shard =>
+    io.run({ type: 'keys', prefix: shardPrefix(shard) }),
+  )
+  const keys = listings.flat()
+  // An older release may have finished the attempt, and retired its cluster since.
+  const wasPublished = keys.some(key => manifestOfKey(key) ?? tailOfKey(key))
+  if (!wasPublished && keys.length > 0) await io.run({ type: 'deleteObjects', keys })
 }

@@ -14,7 +14,7 @@ import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import type { DataDir } from './data-dir.ts'
-import { endLoad, hasLoadMark, isPublished, unfinishedLoads } from './load-marks.ts'
+import { clearAttempt, endLoad, hasLoadMark, isPublished, unfinishedLoads } from './load-marks.ts'
 import { retire } from './retirement.ts'
 
 const READS_AT_ONCE = 16
@@ -40,7 +40,13 @@ export async function abandonUnfinished(
   keptId?: string,
 ): Promise<void> {
   const begun = await dataDir.readIntent()
-  if (begun !== undefined && (await hasLoadMark(io, begun))) await endLoad(io, begun)
+  if (begun !== undefined && (await hasLoadMark(io, begun))) {
+    const isWanted = begun.clusterId === options.clusterId
+    // The only mark of the wanted id stays, or a second interruption could leave that unguarded.
+    if (isWanted && (await unfinishedLoads(io, begun.clusterId)).length === 1) {
+      await clearAttempt(io, begun)
+    } else await endLoad(io, begun)
+  }
   if (begun === undefined || [options.clusterId, keptId].includes(begun.clusterId)) return
   const { clusterId, founders } = begun
   const key = clusterKey(clusterId)
@@ -59,7 +65,7 @@ export async function abandonUnfinished(
 }
 
 /**
- * Removes what unfinished loads into this cluster id have left in the bucket.
+ * Removes what unfinished loads and restores into this cluster id have left in the bucket.
  * @returns false if there was nothing to remove, or a finished cluster has the id
  */
 export async function abandonLoads(io: IoRunner, clusterId: string): Promise<boolean> {

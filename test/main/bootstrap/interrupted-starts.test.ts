@@ -15,6 +15,7 @@ import { claimKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { Metastore, MetastoreError, type MetastoreOptions } from '../../../src/index.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { DataDir } from '../../../src/main/bootstrap/data-dir.ts'
+import { unfinishedLoads } from '../../../src/main/bootstrap/load-marks.ts'
 import { NodeClaim } from '../../../src/main/bootstrap/node-claim.ts'
 import { openCluster } from '../../../src/main/bootstrap/open-cluster.ts'
 import { clusterIdsIn } from '../../../src/main/bootstrap/read-cluster.ts'
@@ -295,4 +296,37 @@ test('open() does not finish an interrupted restore with an empty log', async ()
   const site = await Site.withSource()
   await site.publishOnly(() => site.start('restore', {}))
   await assert.rejects(site.start('open', {}), { code: 'CONFLICT', message: /run it again/ })
+})
+
+test('no node starts in the place of a restore that was interrupted twice', async () => {
+  const more = { clusterId: randomUUID(), cluster: CLUSTER }
+  const refusal = { code: 'CONFLICT', message: /restore .* has not finished.*"waymark retire / }
+  /** Starts a node with an empty dataDir, unless the restore has published its whole cluster. */
+  const expectGuarded = async (site: Site): Promise<void> => {
+    const path = join(root.path, randomUUID())
+    const options = checkOptions({ dataDir: path, objectStore: 'memory:unused', ...more })
+    const isListed = (await clusterIdsIn(site.io)).includes(more.clusterId)
+    if (isListed && (await unfinishedLoads(site.io)).length === 0) {
+      const rows = await site.lines({ clusterId: more.clusterId, at: 'latest' })
+      return assert.match(rows.join(), /flushed/)
+    }
+    const dataDir = await DataDir.open(path)
+    await assert
+      .rejects(openCluster(options, dataDir, site.io), refusal)
+      .finally(() => dataDir.close())
+  }
+  let begun = 0
+  for (let steps = 0; ; steps++) {
+    const site = await Site.withSource()
+    const attempt = (): Promise<string> => site.start('restore', more)
+    if (!(await site.isInterrupted(steps, attempt))) break
+    if (!(await DataDir.isBeingCreated(site.path))) continue
+    await expectGuarded(site)
+    // Of the first attempt that dataDir shows, the second is interrupted at each step.
+    for (let again = 0; begun === 0 && (await site.isInterrupted(again, attempt)); again++) {
+      await expectGuarded(site)
+    }
+    begun++
+  }
+  assert.ok(begun > 10, `${begun} steps`)
 })

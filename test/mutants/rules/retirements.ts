@@ -1,7 +1,8 @@
-/** What keeps a retirement from deleting clients' writes unnoticed. */
+/** What keeps a retirement or a broken restore from losing clients' writes unnoticed. */
 import type { Mutant } from '../mutant.ts'
 
 const LATER = 'test/main/bootstrap/later-writes.test.ts'
+const STARTS = 'test/main/bootstrap/interrupted-starts.test.ts'
 
 export const RETIREMENT_MUTANTS: readonly Mutant[] = [
   {
@@ -24,5 +25,19 @@ export const RETIREMENT_MUTANTS: readonly Mutant[] = [
     find: '(isOfDump &&',
     replacement: '(false &&',
     test: [LATER, 'appends whose objects'],
+  },
+  {
+    rule: 'a restore marks its id before dataDir names it',
+    file: 'src/main/bootstrap/restore-cluster.ts',
+    find: 'if (isFirst) await putLoadMark(io, wanted)',
+    replacement: '',
+    test: [STARTS, 'no node starts in the place'],
+  },
+  {
+    rule: 'a repeated restore leaves its id unguarded at no step',
+    file: 'src/main/bootstrap/unfinished-creation.ts',
+    find: 'isWanted &&',
+    replacement: 'false &&',
+    test: [STARTS, 'no node starts in the place'],
   },
 ]
