@@ -47,7 +47,7 @@ program
   )
   .option('--partial', 'leave out what is corrupt')
   .option('--json', 'print the report as JSON')
-  .action((flags: RestoreFlags) => execute(options => restoreCommand(options, flags)))
+  .action((flags: RestoreFlags) => execute((options, warn) => restoreCommand(options, flags, warn)))
 program
   .command('retire')
   .description('decommission a related cluster, so that garbage collection deletes its data')

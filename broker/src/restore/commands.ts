@@ -16,10 +16,12 @@ export type Warn = (message: string) => void
 export async function restoreCommand(
   options: BrokerOptions,
   flags: RestoreFlags & { json?: true },
+  warn: Warn = message => options.logger?.warn({}, message),
 ): Promise<string> {
-  const { restoreFromOf, plural } = await bucketCommands()
+  const { restoreFromOf, plural, warnOfMissingObjects } = await bucketCommands()
   const metastore = options.metastore as MetastoreOptions
-  const report = await restoreData(options, await restoreFromOf(metastore, flags))
+  const from = await restoreFromOf(metastore, flags, warn)
+  const report = await restoreData(options, from, store => warnOfMissingObjects(store, warn))
   if (flags.json) return JSON.stringify(report)
   const { sourceId, clusterId, topics, adopted } = report
   const others = `the others, with "clusterId: ${clusterId}" under metastore and empty dataDirs`

@@ -24,11 +24,13 @@ export interface BrokerRestoreOptions extends BrokerOptions {
 
 /**
  * Fills an empty dataDir, and closes it again.
+ * @param inspect is given the restored metadata, before the broker's work on it
  * @throws MetastoreError INVALID_REQUEST naming an option; the errors of Metastore.restore()
  */
 export async function restoreData(
   options: BrokerOptions,
   from: RestoreFrom,
+  inspect?: (store: Metastore) => Promise<void>,
 ): Promise<BrokerRestoreReport> {
   // The start that follows warns of flaws.
   const { metastore, logger } = checkOptions(options, () => {})
@@ -39,6 +41,7 @@ export async function restoreData(
   // Ids expire only by collection, so those of the last run are valid however late it is.
   const store = await Metastore.restore({ ...metastore, writeOrder, garbageIntervalMs: null, from })
   try {
+    await inspect?.(store)
     const isPartial = from.partial === true
     return await finishRestore(store, {
       sourceId: from.clusterId,

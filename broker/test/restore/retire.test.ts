@@ -1,6 +1,6 @@
 /**
  * Goal: `waymark-broker retire` names what clients have written to a relative, and nothing that a
- * broker or its restore writes by itself.
+ * broker or its restore writes by itself. `waymark-broker restore` names missing objects.
  * Method: brokers in this process, on one bucket in memory.
  * @slow
  */
@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MetastoreOptions } from 'waymark'
 import { Broker } from '../../src/index.ts'
-import { retireCommand } from '../../src/restore/commands.ts'
+import { restoreCommand, retireCommand } from '../../src/restore/commands.ts'
 import { call } from '../support/kit.ts'
 import { createTopic } from '../support/wire-client.ts'
 import { WireProducer } from '../transactions/calls.ts'
@@ -89,3 +89,17 @@ for (const [name, write] of Object.entries(WRITES)) {
     await assert.rejects(retire(old, ofNew), { code: 'CONFLICT', message: LACKS })
   })
 }
+
+test('the restore command names an object that a copy of the bucket lacks', async t => {
+  const scene = await Scene.of(t)
+  const old = await scene.start({ metastore: scene.metastore() })
+  for (const value of 'ab') await put(old, value)
+  await old.close()
+  const objectStore = await scene.bucket.copy()
+  const keys = (await objectStore.storedKeys('object/')).slice(-1)
+  await objectStore.delete(keys)
+  const warnings: string[] = []
+  const metastore = scene.metastore({ objectStore })
+  assert.match(await restoreCommand({ metastore }, {}, text => warnings.push(text)), /^Restored/)
+  assert.match(warnings.join(), new RegExp(`^the bucket lacks objects .* such as ${keys[0]}, `))
+})

@@ -4,13 +4,19 @@ import {
   checkpointNameOf,
   checkpointPrefix,
   clusterKey,
+  leasePrefix,
 } from '../../codec/bucket/bucket-layout.ts'
-import { CHECKPOINT_OBJECT, CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import {
+  CHECKPOINT_OBJECT,
+  CLUSTER_OBJECT,
+  LEASE_OBJECT,
+} from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import type { OriginFile } from '../../codec/bucket/origin-file.ts'
 import { conflict, type MetastoreError, unlessCorrupt } from '../../codec/errors.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { isRetryable } from '../../shared/bucket/retry.ts'
+import { clock } from '../../shared/clock.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { Logger } from '../base/logger.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
@@ -127,6 +133,19 @@ export async function checkRetirement(
   }
   const names = await checkpointsOf(io, clusterId, isSplit)
   if (names.length > 0) warn(`these checkpoints end with cluster ${clusterId}: ${names.join(', ')}`)
+  if (await hasReplica(io, retiring)) {
+    const advice = `Restart it with the clusterId ${own.clusterId}`
+    warn(`a read replica still reads cluster ${clusterId}, and gets no new data. ${advice}`)
+  }
+}
+
+/** A replica has a lease on every shard, and deletes them when it closes. */
+async function hasReplica(io: IoRunner, { shards }: ClusterFile): Promise<boolean> {
+  for (const key of await io.run({ type: 'keys', prefix: leasePrefix(shards[0]) })) {
+    const lease = await unlessCorrupt(readObject(bucketOf(io), LEASE_OBJECT, key))
+    if (lease && lease.expiresAt > clock.wallMs()) return true
+  }
+  return false
 }
 
 function howToKeep(ownId: string, retiringId: string, isSplit: boolean): string {

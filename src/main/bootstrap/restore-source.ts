@@ -46,11 +46,13 @@ export function readManifest(io: IoRunner, name: ManifestName): Promise<Manifest
 }
 
 /** @throws CORRUPTION naming a table that is missing, or has another size than the manifest says */
-export async function expectTables(io: IoRunner, { tables }: Manifest): Promise<void> {
+export async function expectTables(io: IoRunner, { shard, tables }: Manifest): Promise<void> {
   const keys = tables.map(tableKey)
   const sizes = await io.run({ type: 'sizes', keys })
   for (const [i, { sizeBytes }] of tables.entries()) {
-    if (sizes[i] === null) throw missingObject(keys[i])
+    if (sizes[i] === null) {
+      throw tables[i].shard === shard ? missingObject(keys[i]) : missingInherited(keys[i])
+    }
     if (sizes[i] !== sizeBytes) {
       const text = `${keys[i]} has ${sizes[i]} bytes, and its manifest says ${sizeBytes}`
       throw corruption(text, { file: keys[i] })
@@ -114,4 +116,13 @@ export async function retrying<T>(io: IoRunner, read: () => Promise<T>): Promise
 
 export function missingObject(file: string): Error {
   return corruption(`${file} is not in the bucket`, { file })
+}
+
+export function missingInherited(file: string): Error {
+  return corruption(
+    `${file} is not in the bucket. The cluster has inherited this SSTable by a restore: were the ` +
+      'folders of the old cluster deleted by hand? Put them back. While the nodes still cache ' +
+      'the SSTable, "waymark compact" replaces it',
+    { file },
+  )
 }

@@ -2,14 +2,16 @@
 import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { Metastore } from '../api/metastore.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
-import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
+import { readCluster } from '../bootstrap/read-cluster.ts'
 import type { RestoreFrom } from '../bootstrap/restore-request.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { parseTime } from './arguments.ts'
 import { withBucket } from './connect.ts'
-import { chooseCluster, pointOf } from './offline-commands.ts'
+import { chooseSource, pointOf } from './offline-commands.ts'
+import { expectNewId, warnOfSlips } from './restore-checks.ts'
 
 export { plural } from '../base/units.ts'
+export { warnOfMissingObjects } from './offline/missing-objects.ts'
 export { retireAsCommand } from './retire-command.ts'
 
 export interface RestoreFlags {
@@ -26,6 +28,7 @@ export interface RestoreFlags {
 export async function restoreFromOf(
   options: MetastoreOptions,
   { from, checkpoint, timestamp, partial }: RestoreFlags,
+  warn: (message: string) => void = () => {},
 ): Promise<RestoreFrom> {
   const at = pointOf({
     ...(checkpoint !== undefined && { checkpoint }),
@@ -34,15 +37,11 @@ export async function restoreFromOf(
   if (await DataDir.isCreated(options.dataDir)) {
     throw conflict(`dataDir ${options.dataDir} already has a cluster; restore into an empty one`)
   }
+  const plan = { options: checkOptions(options), at, idField: 'metastore.clusterId', warn }
   const clusterId = await withBucket(options, async io => {
-    // A restore that broke off may have left the new cluster in the bucket, and goes on with it.
-    const { clusterId: newId } = checkOptions(options)
-    const isTaken = (await clusterIdsIn(io)).some(id => id === newId)
-    if (isTaken && !(await DataDir.isBeingCreated(options.dataDir))) {
-      throw invalidRequest(`the bucket already has cluster ${newId}; set a new metastore.clusterId`)
-    }
-    const id = await chooseCluster(io, from, '--from', newId)
-    await readCluster(io, id, '--from')
+    await expectNewId(io, plan)
+    const id = await chooseSource(io, from, plan)
+    await warnOfSlips(io, await readCluster(io, id, '--from'), plan)
     return id
   })
   return { clusterId, at, partial: partial === true }

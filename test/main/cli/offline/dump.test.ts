@@ -67,6 +67,7 @@ test('rows that name no object go into the shard of their partition, with one wa
   const lines = GOLDEN.map(line =>
     line.replace(/(?<="type":"(partition|term|cleaning|record)".*"shard":)0/, '1'),
   )
+  await bucket.put(`object/${OBJECT_ID}`, new Uint8Array(4160))
   const clusterId = await load({ ...options, logger }, lines)
   assert.deepEqual((await dump(options, clusterId)).slice(1), GOLDEN.slice(1))
   assert.match(warnings.join('\n'), /^line 2: shard is not that of .* \(4 in all\)$/)
