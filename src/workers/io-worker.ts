@@ -13,6 +13,7 @@ import {
 } from '../shared/bucket/stores/measured-object-store.ts'
 import { PortObjectStore } from '../shared/bucket/stores/port-object-store.ts'
 import { remoteStore } from '../shared/bucket/stores/remote-store.ts'
+import { S3ObjectStore } from '../shared/bucket/stores/s3/s3-object-store.ts'
 import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
 import { ReturnedMemory } from '../shared/memory/returned-memory.ts'
 import { CacheFiles } from './io/cache-files.ts'
@@ -42,7 +43,11 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
     const measured =
       store instanceof PortObjectStore
         ? store
-        : new MeasuredObjectStore(store, ended => endedRequests.push(ended), signs)
+        : new MeasuredObjectStore(
+            store,
+            ended => endedRequests.push(withExpiry(ended, store)),
+            signs,
+          )
     const bucket = repeating(measured, request)
     const cacheOf = (directory: string): CacheFiles => new CacheFiles(directory)
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })
@@ -64,6 +69,11 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
     if (store instanceof PortObjectStore) store.close()
     if ('everLentBytes' in task) returnedMemory.note(task.everLentBytes as number)
   }
+}
+
+function withExpiry(request: BucketRequest, store: ObjectStore): BucketRequest {
+  const expiry = store instanceof S3ObjectStore ? store.takeExpiry() : undefined
+  return expiry === undefined ? request : { ...request, expiry }
 }
 
 function repeating(store: ObjectStore, { repeats }: IoRequest): ObjectStore {

@@ -27,6 +27,15 @@ export interface BucketRequest {
   /** Of the object's bytes that were put or read. */
   readonly sizeBytes: number
   readonly seconds: number
+  /** A put since the last request has been answered with this. */
+  readonly expiry?: Expiry
+}
+
+/** S3's announcement that a lifecycle rule will delete an object. */
+export interface Expiry {
+  readonly key: string
+  /** The value of `x-amz-expiration`. */
+  readonly header: string
 }
 
 export class MeasuredObjectStore implements ObjectStore {

@@ -12,6 +12,7 @@
  * refusals, and fail at once.
  */
 import type { PutObjectCommandInput } from '@aws-sdk/client-s3'
+import { PROBE_PREFIX } from '../../../../codec/bucket/bucket-layout.ts'
 import type { MetastoreError } from '../../../../codec/errors.ts'
 import { unlessAborted } from '../../../unless-aborted.ts'
 import {
@@ -38,6 +39,7 @@ import type {
 import { DeleteCall } from '../../partial-delete.ts'
 import { isRetryable, withFewRetries } from '../../retry.ts'
 import type { S3Location } from '../../s3-options.ts'
+import type { Expiry } from '../measured-object-store.ts'
 import { STALL_MS } from '../request-watch.ts'
 import { checkingAnswers } from './s3-answers.ts'
 import { connectS3, type S3Connection, type S3Timeouts } from './s3-connection.ts'
@@ -79,6 +81,7 @@ export class S3ObjectStore implements ObjectStore {
   #connection: Promise<S3Connection> | undefined
   /** Some services compare If-Match with the ETag without its quotes. */
   #wantsBareEtags = false
+  #expiry: Expiry | undefined
 
   constructor(location: S3Location, timeouts: S3Timeouts = TIMEOUTS) {
     this.#location = location
@@ -118,9 +121,12 @@ export class S3ObjectStore implements ObjectStore {
         ...(etag !== undefined && { IfMatch: etag }),
       }
       try {
-        if (body.length > SINGLE_PUT_BYTES_MAX)
-          await uploadInParts(connection, input, place, sending)
-        else await client.send(new sdk.PutObjectCommand(input), sending)
+        const { Expiration: header } =
+          body.length > SINGLE_PUT_BYTES_MAX
+            ? await uploadInParts(connection, input, place, sending)
+            : await client.send(new sdk.PutObjectCommand(input), sending)
+        // A rule may well clean up scratch objects.
+        if (header && !key.startsWith(PROBE_PREFIX)) this.#expiry = { key, header }
         return 'created'
       } catch (error) {
         const isUnmet = statusOf(error) === PRECONDITION_FAILED
@@ -297,6 +303,13 @@ export class S3ObjectStore implements ObjectStore {
       }
       return { uploads }
     })
+  }
+
+  /** The last announcement since the previous call. */
+  takeExpiry(): Expiry | undefined {
+    const expiry = this.#expiry
+    this.#expiry = undefined
+    return expiry
   }
 
   /** Closes the connections; a later call opens new ones. */

@@ -22,14 +22,14 @@ export async function uploadInParts(
   input: PutObjectCommandInput,
   place: S3Place,
   { abortSignal: signal, onProgress }: Sending,
-): Promise<void> {
+): Promise<{ Expiration?: string | undefined }> {
   const parts = new AbortController()
   const stop = (): void => parts.abort(signal?.reason)
   signal?.addEventListener('abort', stop)
   // The abort may have come while the SDK was loaded.
   if (signal?.aborted) stop()
   try {
-    await new connection.Upload({
+    return await new connection.Upload({
       client: clientOfParts(connection, place, parts, onProgress),
       params: input,
       partSize: PART_BYTES,
