@@ -5,6 +5,7 @@ const MAINTAIN = 'broker/test/leaderless/maintain.test.ts'
 const RETENTION = 'broker/test/leaderless/retention.test.ts'
 const COSTS = 'broker/test/leaderless/maintain-costs.test.ts'
 const SHARED = 'broker/test/leaderless/shared-objects.test.ts'
+const SURVEYS = 'broker/test/leaderless/maintain-surveys.test.ts'
 
 export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
@@ -83,6 +84,27 @@ export const LEADERLESS_MAINTENANCE_MUTANTS: readonly Mutant[] = [
     find: 'return lost >',
     replacement: 'return 0 >',
     test: [COSTS, 'notices the waste'],
+  },
+  {
+    rule: 'a new object counts with its dead bytes',
+    file: 'broker/src/leaderless/maintain/merges.ts',
+    find: 'object?.sizeBytes ?? sizeBytes',
+    replacement: 'sizeBytes',
+    test: [SURVEYS, 'bytes that die in a new object'],
+  },
+  {
+    rule: 'a log is walked for due objects that another call has found',
+    file: 'broker/src/leaderless/maintain/shard-rewrites.ts',
+    find: 'due.walked.add(keyOf(route))',
+    replacement: 'this.#due = undefined',
+    test: [SURVEYS, 'each call moves its topics'],
+  },
+  {
+    rule: 'a new leader scans again while due objects are left',
+    file: 'broker/src/leaderless/maintain/shard-rewrites.ts',
+    find: 'stored?.hasDue !== true',
+    replacement: 'true',
+    test: [SURVEYS, 'each call moves its topics'],
   },
   {
     rule: 'bytes of other shards count as used',

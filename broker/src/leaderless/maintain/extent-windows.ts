@@ -62,7 +62,12 @@ export async function* windowsOf(
 async function read(round: Round, search: Search, cursor: Cursor, limit: number): Promise<number> {
   if (!TURNS.hasTime()) await TURNS.later()
   const { log } = cursor
-  const query = { minOffset: cursor.offset, maxOffset: log.nextOffset - 1, limit }
+  const query = {
+    minOffset: cursor.offset,
+    maxOffset: log.nextOffset - 1,
+    limit,
+    includeObject: true,
+  }
   const page = await round.attempt(search.rule, log.route.shard, () =>
     round.parts.store.listExtents(log.route, query, round.reading),
   )

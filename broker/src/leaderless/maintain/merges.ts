@@ -25,10 +25,11 @@ const DAMAGED_MS = 3_600_000
 const NEW_IDS_MAX = 100_000
 
 export class Merges {
+  /** What was appended since the last round, also with `levelling: false` or after a failure. */
+  readonly growth: Growth = { sizeBytes: 0, objectCount: 0 }
   readonly #round: Round
   readonly #shard: number
   readonly #logs: ReadonlyMap<MaintainedLog, Progress>
-  readonly #growth: Growth = { sizeBytes: 0, objectCount: 0 }
   readonly #newIds = new Set<string>()
   readonly #newFrom = new Map<MaintainedLog, number>()
   /** The offset at which the next pass or round goes on. Without one, that is the log's end. */
@@ -40,8 +41,7 @@ export class Merges {
     this.#logs = logs
   }
 
-  /** @returns what was appended since the last round, also with `levelling: false` */
-  async run(): Promise<Growth> {
+  async run(): Promise<void> {
     const { levelling } = this.#round.parts.options
     let starts = new Map<MaintainedLog, number>()
     for (const [log, { mark }] of this.#logs) {
@@ -54,7 +54,6 @@ export class Merges {
     for (const [log, progress] of this.#logs) {
       if (levelling && !log.hasFailed) this.#advance(log, progress)
     }
-    return this.#growth
   }
 
   /** @returns the starts of the next pass, for the logs that this one has rewritten */
@@ -113,13 +112,13 @@ export class Merges {
     return offset
   }
 
-  #countIfNew({ objectId, lastOffset, sizeBytes }: Extent, progress: Progress): void {
+  #countIfNew({ objectId, lastOffset, sizeBytes, object }: Extent, progress: Progress): void {
     if (lastOffset < progress.mark.seenUpTo) return
     progress.mark.seenUpTo = lastOffset + 1
     progress.unmarkedRows++
-    this.#growth.sizeBytes += sizeBytes
     if (this.#newIds.has(objectId)) return
-    this.#growth.objectCount++
+    this.growth.sizeBytes += object?.sizeBytes ?? sizeBytes
+    this.growth.objectCount++
     if (this.#newIds.add(objectId).size === NEW_IDS_MAX) this.#newIds.clear()
   }
 

@@ -2,8 +2,9 @@
  * The summary of a scan of a shard's objects, which tells when the next scan is due. A scan costs
  * what is stored, so it waits until a fixed share of that has changed.
  *
- * Rounds count what is appended. They learn what is removed from a random sample of the live bytes,
- * because no row of this shard changes when another shard drops its part of a shared object.
+ * Rounds count each new object with its whole size, because any of its bytes may be dead, or die
+ * unseen. They learn what older objects lose from a random sample of the live bytes, because no row
+ * of this shard changes when another shard drops its part of a shared object.
  */
 import type { ListedObject } from 'waymark'
 import { clock } from 'waymark/internal'
@@ -35,6 +36,8 @@ export interface Survey {
   /** Half are drawn by `liveBytes`, and half by `allLiveBytes`. */
   readonly sample: [objectId: string, usedByAll: number][]
   readonly growth: Growth
+  /** The scan has found objects to empty. Their ids are not stored, so a new leader scans again. */
+  hasDue?: true
 }
 
 export function newSurvey(clusterId: string): Survey {

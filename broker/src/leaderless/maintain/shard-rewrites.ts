@@ -1,10 +1,14 @@
 /**
  * The rewrites of maintain() in one shard, during one term of its leader. They drop deleted batches
  * from the logs' first extents, merge small extents, and move extents out of wasteful objects.
+ *
+ * Invariant: while a survey counts, each log that a call names is walked for the objects that its
+ * scan has found due. So it does not matter which call has scanned.
  */
 import type { Extent } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
 import { inTurns } from '../../base/in-slices.ts'
+import { keyOf } from '../../upkeep/parts.ts'
 import { windowsOf } from './extent-windows.ts'
 import { jobsByTime } from './jobs.ts'
 import { homeOf, readMark, writeMark } from './marks.ts'
@@ -16,6 +20,13 @@ import { LOGS_AT_ONCE, type Round } from './round.ts'
 import { type MaintainedLog, type Run, runsOf } from './runs.ts'
 import type { SparseObjects } from './sparse-objects.ts'
 
+/** The objects that the last scan has found due. */
+interface Due {
+  readonly ids: ReadonlySet<string>
+  /** The keys of the logs in which a walk has found nothing that it could move. */
+  readonly walked: Set<string>
+}
+
 export class ShardRewrites {
   readonly term: number | undefined
   readonly #shard: number
@@ -23,6 +34,7 @@ export class ShardRewrites {
   /** Without one, the next round scans the objects. */
   #survey: Survey | undefined
   #hasReadSurvey = false
+  #due: Due | undefined
 
   constructor(shard: number, term: number | undefined) {
     this.#shard = shard
@@ -30,40 +42,56 @@ export class ShardRewrites {
   }
 
   async merge(round: Round, logs: readonly MaintainedLog[]): Promise<void> {
+    if (!this.#hasReadSurvey) await this.#readSurvey(round)
     const progress = await this.#progress.load(round, logs)
     await this.#trim(round, progress)
-    await this.#noteGrowth(round, await new Merges(round, this.#shard, progress).run())
+    const merges = new Merges(round, this.#shard, progress)
+    try {
+      await merges.run()
+    } finally {
+      await this.#noteGrowth(round, merges.growth)
+    }
     await this.#progress.save(round, progress)
   }
 
   async repack(round: Round, logs: readonly MaintainedLog[], sparse: SparseObjects): Promise<void> {
-    if (this.#survey !== undefined && !(await isOutdated(round, this.#survey))) return
-    this.#survey = undefined
-    let scan = await sparse.scan(this.#shard)
-    if (scan.due.size > 0) {
-      const { writtenObjects } = round.report
-      await this.#empty(round, logs, scan.due)
-      if (logs.some(log => log.hasFailed || log.outageCount > 0)) return
-      if (round.report.writtenObjects > writtenObjects) {
-        scan = await sparse.scan(this.#shard)
-        // The next round finds out whether the rest can be moved too.
-        if (scan.due.size > 0) return
-      }
+    if (this.#survey === undefined || (await isOutdated(round, this.#survey))) {
+      await this.#scan(round, sparse)
     }
+    const due = this.#due
+    const untried = logs.filter(({ route }) => due?.walked.has(keyOf(route)) === false)
+    if (due === undefined || untried.length === 0) return
+    const { writtenObjects } = round.report
+    await this.#empty(round, untried, due.ids)
+    // The next round finds out whether the rest can be moved too.
+    if (round.report.writtenObjects > writtenObjects) return await this.#scan(round, sparse)
+    for (const { route, hasFailed, outageCount } of untried) {
+      if (!hasFailed && outageCount === 0) due.walked.add(keyOf(route))
+    }
+  }
+
+  async #scan(round: Round, sparse: SparseObjects): Promise<void> {
+    this.#survey = undefined
+    const { due, survey } = await sparse.scan(this.#shard)
+    this.#due = due.size > 0 ? { ids: due, walked: new Set() } : undefined
     // A scan of a few objects costs no more than the sample.
-    if (scan.survey === undefined || scan.survey.objectCount <= SAMPLE_SIZE) return
-    this.#survey = scan.survey
-    await writeMark(round, homeOf(round.parts.store, this.#shard), 'objects', scan.survey)
+    if (survey === undefined || survey.objectCount <= SAMPLE_SIZE) return
+    if (due.size > 0) survey.hasDue = true
+    this.#survey = survey
+    await writeMark(round, homeOf(round.parts.store, this.#shard), 'objects', survey)
+  }
+
+  async #readSurvey(round: Round): Promise<void> {
+    const stored = await readMark<Survey>(round, homeOf(round.parts.store, this.#shard), 'objects')
+    if (stored?.hasDue !== true) this.#survey ??= stored
+    this.#hasReadSurvey = true
   }
 
   async #noteGrowth(round: Round, { sizeBytes, objectCount }: Growth): Promise<void> {
-    const home = homeOf(round.parts.store, this.#shard)
-    if (!this.#hasReadSurvey) this.#survey = await readMark<Survey>(round, home, 'objects')
-    this.#hasReadSurvey = true
     if (this.#survey === undefined || objectCount === 0) return
     this.#survey.growth.sizeBytes += sizeBytes
     this.#survey.growth.objectCount += objectCount
-    await writeMark(round, home, 'objects', this.#survey)
+    await writeMark(round, homeOf(round.parts.store, this.#shard), 'objects', this.#survey)
   }
 
   /** The store keeps the whole extent in which a log was truncated, and counts it as used. */
