@@ -6,7 +6,7 @@ export interface MaintainedTopic {
   topicId: AnyId
   /** Records without a timestamp count from their append. */
   retentionMs?: number
-  /** Each partition is cut to the newest extents that have this many bytes. */
+  /** Each partition is cut to the newest extents that have this many bytes, unless negative. */
   retentionBytes?: number
 }
 

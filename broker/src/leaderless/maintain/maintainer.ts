@@ -155,11 +155,17 @@ function checkTopics(store: WritableStore, topics: readonly MaintainedTopic[]): 
     named.add(id)
     return id
   }
-  const fields = { topicId, retentionMs: checkLimit, retentionBytes: checkLimit }
+  const fields = { topicId, retentionMs: checkLimit, retentionBytes: checkBytesLimit }
   const givenAtMs = clock.wallMs()
   return Array.from(topics, (topic, i) => {
     return { givenAtMs, ...readFields<Omit<Topic, 'givenAtMs'>>(topic, `topics[${i}]`, fields) }
   })
+}
+
+/** As in Kafka, any negative size is no limit, whereas a time must be at least -1. */
+function checkBytesLimit(value: unknown, name: string): number {
+  const isNegative = Number.isInteger(value) && (value as number) < 0
+  return isNegative ? -1 : checkLimit(value, name)
 }
 
 /** No log reaches a limit beyond the safe integers. */
