@@ -1,7 +1,6 @@
 /** The process of one broker, with its member of the store. leaderless.ts starts three. */
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Metastore } from 'waymark'
 import { LeaderlessLog } from 'waymark/leaderless'
 import { createBroker } from './broker.ts'
@@ -45,4 +44,5 @@ async function maintain(): Promise<void> {
   for (const error of report.errors) warn(error)
 }
 
-for (;;) await sleep(MAINTENANCE_INTERVAL_MS).then(maintain).catch(warn)
+// A call does not wait for the previous one, so retention goes on during a long merge.
+setInterval(() => maintain().catch(warn), MAINTENANCE_INTERVAL_MS)
