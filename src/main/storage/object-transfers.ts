@@ -1,7 +1,7 @@
 /**
  * Moves the data of callers' objects to and from the bucket. Each transfer waits for room
  * (transfer-queue.ts) and then for a place, so that calls of one priority cannot stop those of a
- * higher one.
+ * higher one. In between, upkeep waits until clients leave it room in the bucket (upkeep-pace.ts).
  */
 import type { Priority } from '../../api.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
@@ -17,6 +17,7 @@ import { keepingAwake } from '../threads/worker-thread.ts'
 import { PrioritySlots } from './priority-slots.ts'
 import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
 import { type Ticket, TransferQueue } from './transfer-queue.ts'
+import { UpkeepPace } from './upkeep-pace.ts'
 
 export class ObjectTransfers {
   readonly #io: IoRunner
@@ -33,6 +34,8 @@ export class ObjectTransfers {
   readonly #isInMemory: boolean
   readonly #loans = new Loans()
   readonly #queue = new TransferQueue()
+  /** Only for a bucket behind a link, whose directions fill separately. */
+  readonly #paces: Record<'put' | 'get', UpkeepPace> | undefined
 
   /** @param ioThreads the most that there are */
   constructor(io: IoRunner, location: StoreLocation, ioThreads: number) {
@@ -42,6 +45,10 @@ export class ObjectTransfers {
     this.#inParts = location.type !== 'directory'
     this.#slots = new PrioritySlots(Math.ceil(tasksAtOnce(location, ioThreads) / 2))
     if (location.type === 'directory') this.#small = new SmallTransfers(io, this.#slots)
+    else if (!this.#isInMemory) {
+      const throttled = (): number => io.signs?.throttledRequests ?? 0
+      this.#paces = { put: new UpkeepPace(throttled), get: new UpkeepPace(throttled) }
+    }
   }
 
   /**
@@ -66,7 +73,7 @@ export class ObjectTransfers {
           key,
           ...this.#loans.ofPut(pieces),
         } as const
-        await this.#run(ticket, () => this.#io.run(task))
+        await this.#transfer('put', ticket, sizeBytes, () => this.#io.run(task))
         return
       }
       // A put that has not waited copies before it returns: the caller may change the pieces then.
@@ -78,7 +85,7 @@ export class ObjectTransfers {
       if (this.#isInMemory) markFinal(body)
       if (small && (await small.attempt(priority, { key, body }, ticket)) === 'created') return
       const task = { type: 'putCallerObject', priority, key, body } as const
-      const back = await this.#run(ticket, () => this.#io.run(task))
+      const back = await this.#transfer('put', ticket, sizeBytes, () => this.#io.run(task))
       if (isSpared && back !== null) this.#spares.give(back.buffer as ArrayBuffer)
     } finally {
       ticket.release()
@@ -109,9 +116,10 @@ export class ObjectTransfers {
       const task = { type: 'getCallerObject', priority, key, offset, length, inParts } as const
       const places = placesOf(task)
       if (into === undefined || !this.#lends(length) || !isWorthLending(into)) {
-        return await this.#run(ticket, () => this.#io.run(task), places)
+        return await this.#transfer('get', ticket, length, () => this.#io.run(task), places)
       }
-      await this.#run(ticket, () => this.#io.run({ ...task, ...this.#loans.ofGet(into) }), places)
+      const fill = () => this.#io.run({ ...task, ...this.#loans.ofGet(into) })
+      await this.#transfer('get', ticket, length, fill, places)
       return into
     } finally {
       ticket.release()
@@ -138,6 +146,8 @@ export class ObjectTransfers {
   /** Rejects the calls that wait for room, because the store is closing or has failed. */
   rejectWaiters(error: MetastoreError): void {
     this.#queue.rejectWaiters(error)
+    this.#paces?.put.end()
+    this.#paces?.get.end()
   }
 
   /** Frees the spare buffers. */
@@ -157,6 +167,22 @@ export class ObjectTransfers {
   /** Undefined unless the transfer is a small one of a directory. */
   #smallFor(sizeBytes: number): SmallTransfers | undefined {
     return sizeBytes <= SMALL_BYTES_MAX ? this.#small : undefined
+  }
+
+  /** Backlogs take any link whole, so upkeep does not give way to them, and only shares places. */
+  #transfer<T>(
+    kind: 'put' | 'get',
+    ticket: Ticket,
+    sizeBytes: number,
+    task: () => Promise<T>,
+    places = 1,
+  ): Promise<T> {
+    const pace = this.#paces?.[kind]
+    if (pace === undefined || ticket.priority === 'backlog') return this.#run(ticket, task, places)
+    if (ticket.priority !== 'upkeep') {
+      return this.#run(ticket, () => pace.ofClient(sizeBytes, task), places)
+    }
+    return keepingAwake(pace.ofUpkeep(sizeBytes, () => this.#run(ticket, task, places), ticket))
   }
 
   #run<T>(ticket: Ticket, task: () => Promise<T>, places = 1): Promise<T> {
