@@ -81,9 +81,11 @@ async function round(
   // The broker must keep up with its passes, or the figures would be those of longer periods.
   const minuteMs = isSmall ? 20 : Math.max(250, count / 10)
   const objectStore = new CountingStore()
+  // Only jobs of one rule overlap.
+  let jobCount = 0
   const debug = (details: { rule?: string }, message = ''): void => {
-    if (message.endsWith('begins a job')) objectStore.rule = details.rule
-    if (message.endsWith('has ended a job')) objectStore.rule = undefined
+    if (message.endsWith('begins a job') && ++jobCount === 1) objectStore.rule = details.rule
+    if (message.endsWith('has ended a job') && --jobCount === 0) objectStore.rule = undefined
   }
   const configs = { 'cleanup.policy': workload === 'compact' ? 'compact' : 'delete' }
   const topic = { partitions: shape.partitions, configs }

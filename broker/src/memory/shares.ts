@@ -18,7 +18,7 @@ export interface MemoryShares extends StoreShares {
   readonly answerBytes: number
   /** Answers that describe topics, groups or configs, until clients have read them. */
   readonly descriptionBytes: number
-  /** The one job of upkeep that runs. */
+  /** The jobs of upkeep that run. */
   readonly upkeepBytes: number
   /** Consumer groups and their members. */
   readonly groupBytes: number

@@ -22,6 +22,8 @@ import { Trimming } from './trimming.ts'
 const KIB = 1024
 /** A larger extent is left alone: it fills half of what a consumer asks of a partition. */
 export const SMALL_EXTENT_BYTES: number = 512 * KIB
+/** A fetch of 1 MiB takes at most five GETs of such extents, which is enough for a busy shard. */
+export const FAIR_EXTENT_BYTES: number = 224 * KIB
 /** Extents below each size are joined when together they reach it. */
 const SIZES: readonly number[] = [SMALL_EXTENT_BYTES, 64 * KIB, 4 * KIB]
 /** A fetch reads whole extents, so large ones in many partitions would overrun the read cache. */
@@ -71,7 +73,7 @@ export class Merge implements Rule {
       // Quiet partitions have few ranges, which share their GETs only in a full job.
       let found: Range[] = []
       for (const logs of slices) {
-        found = found.concat(await this.#rangesIn(logs, sizeBytes))
+        found = found.concat(worthJoining(await this.#rangesIn(logs, sizeBytes), pass))
         const isLast = logs === slices.at(-1)
         if (!isLast && jobsOf(found, pass, range => range).length < 2) continue
         await this.#joinAll(pass, found.splice(0), sizeBytes)
@@ -99,14 +101,15 @@ export class Merge implements Rule {
   async #joinAll(pass: Pass, ranges: Range[], sizeBytes: number): Promise<void> {
     // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
     ranges.sort((a, b) => a.nth - b.nth)
-    for (const some of jobsOf(ranges, pass, range => range)) {
-      await pass.attempt(() =>
+    const jobs = jobsOf(ranges, pass, range => range)
+    await mapConcurrent(jobs, pass.jobsAtOnce, some =>
+      pass.attempt(() =>
         this.#join(pass, some, sizeBytes).catch(error => {
           for (const { log, baseOffset } of some) log.rewrites(baseOffset)
           throw error
         }),
-      )
-    }
+      ),
+    )
   }
 
   async #levelledOf(pass: Pass, partitions: readonly LedPartition[]): Promise<Levelled[]> {
@@ -141,6 +144,13 @@ export class Merge implements Rule {
       await rewrite.commit(false)
     })
   }
+}
+
+/** Fair extents are joined only if they fit one job. A busy shard would be copied twice. */
+function worthJoining(ranges: Range[], pass: Pass): Range[] {
+  const isFair = (range: Range): boolean => range.sizeBytes >= range.extentCount * FAIR_EXTENT_BYTES
+  const isBusy = jobsOf(ranges.filter(isFair), pass, range => range).length > 1
+  return isBusy ? ranges.filter(range => !isFair(range)) : ranges
 }
 
 /**

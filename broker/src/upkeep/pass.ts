@@ -41,6 +41,9 @@ export class Pass implements PassTimes {
   readonly signal: AbortSignal
   readonly jobBytesMax: number
   readonly jobExtentsMax: number
+  /** So many calls of pacedJob() run at a time, if their jobs have the usual size. */
+  readonly jobsAtOnce: number
+  readonly largeJobBytesMax: number
   readonly lanes: Lanes
   readonly failures: unknown[] = []
   /** Each counts by topic, and is logged when the pass ends. */
@@ -68,6 +71,8 @@ export class Pass implements PassTimes {
     this.lanes = new Lanes(this.#isUnpaced)
     this.jobBytesMax = jobs.jobBytesMax
     this.jobExtentsMax = jobs.jobExtentsMax
+    this.jobsAtOnce = jobs.places
+    this.largeJobBytesMax = jobs.largeJobBytesMax
     this.#broker = broker
     this.#jobs = jobs
     this.signal = jobs.signal
@@ -173,7 +178,7 @@ export class Pass implements PassTimes {
    * Runs `work` when no other job of this broker runs. Others may have replaced extents by then.
    */
   job<T>(work: (job: Job) => Promise<T>): Promise<T> {
-    return this.#jobs.run(this.#rule, work)
+    return this.#jobs.runAlone(this.#rule, work)
   }
 
   /** Call it between two pages of a walk, which would else take a whole core from clients. */
@@ -181,9 +186,13 @@ export class Pass implements PassTimes {
     return this.#isUnpaced ? nextTurn() : this.#jobs.rest(rows * REST_MS_A_ROW)
   }
 
-  /** As job(), with a rest on a disk: there, jobs without a pause halve the rate of producers. */
-  async pacedJob(work: (job: Job) => Promise<void>): Promise<void> {
-    const workedMs = await this.job(async job => {
+  /**
+   * A job of levelling, which may overlap with others of this pass. On a disk it is followed by a
+   * rest: there, jobs without a pause halve the rate of producers.
+   * @param sizeBytes of the extents that it reads
+   */
+  async pacedJob(work: (job: Job) => Promise<void>, sizeBytes = this.jobBytesMax): Promise<void> {
+    const workedMs = await this.#jobs.run(this, this.#rule, sizeBytes, async job => {
       const begunAt = clock.monotonicMs()
       await work(job)
       return clock.monotonicMs() - begunAt

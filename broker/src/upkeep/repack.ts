@@ -6,7 +6,7 @@
  * So is each that another shard uses too: no row here changes when that one drops its extents.
  */
 import type { IdRange, ListedObject } from 'waymark'
-import { clock, IdRanges } from 'waymark/internal'
+import { clock, IdRanges, mapConcurrent } from 'waymark/internal'
 import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
 import { liveBytesOf } from './live-bytes.ts'
@@ -141,9 +141,9 @@ export class Repack implements Rule {
         left = page.left
         if (left.length > 0) await pass.restAfter(page.rowCount)
         if (left.length > 0 && due.length < DUE_OBJECTS_MAX) continue
-        for (const some of emptyingJobs(due.splice(0), pass)) {
-          await emptyObjects(this.#broker, pass, shard, some)
-        }
+        await mapConcurrent(emptyingJobs(due.splice(0), pass), pass.jobsAtOnce, some =>
+          emptyObjects(this.#broker, pass, shard, some),
+        )
       }
     } finally {
       progress.soon.addAll(left)

@@ -14,7 +14,7 @@ import { inLayoutOrder, keyOf } from './parts.ts'
 const MARK = Buffer.from('WMU\x01', 'latin1')
 /** An extent of this size gets an object of its own, which no neighbour keeps alive. */
 const LONE_BYTES_MIN = 4 * 1024 * 1024
-const SHARED_BYTES_MAX = 16 * 1024 * 1024
+export const SHARED_BYTES_MAX: number = 16 * 1024 * 1024
 
 export interface WrittenExtent extends Omit<NewExtent, 'position' | 'sizeBytes'> {
   /** Whole batches in the order of their offsets; there may be none. */
