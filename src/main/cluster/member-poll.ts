@@ -35,6 +35,10 @@ export class MemberPoll {
       const what = `none of stateless.members has responded within openTimeoutMs (${timeoutMs} ms)`
       throw new MetastoreError('UNAVAILABLE', `${what}: ${why}`)
     }
+    // The first calls would otherwise wait for a leader whose comparison ends a little later.
+    const { transport } = this.#members.context
+    const patience = { everyMs: CONNECT_POLL_MS, timeoutMs: Math.min(timeoutMs, MEMBER_POLL_MS) }
+    await pollUntil(() => !transport.isComparing?.(), patience)
     this.#loop.start()
   }
 

@@ -27,8 +27,10 @@ import {
 } from '../../codec/net/request-format.ts'
 import { decodeRaftBatch } from '../../codec/raft/raft-batch-reader.ts'
 import type { GroupMessage, Message } from '../../codec/raft/raft-messages.ts'
-import type { NetContext } from './context.ts'
+import { BucketGate, type GateEvents } from './bucket-gate.ts'
+import type { IncomingRequest, NetContext } from './context.ts'
 import type { FrameReader } from './frame-reader.ts'
+import type { Greeted } from './handshake.ts'
 import type { Break } from './incidents.ts'
 import { Outbox } from './outbox.ts'
 import { Requests } from './requests.ts'
@@ -70,6 +72,7 @@ export class Connection {
   readonly #context: NetContext
   readonly #onEnd: () => void
   readonly #outbox: Outbox
+  #gate: BucketGate | undefined
   bypass: OwnBypass | undefined
   /** Counts the signs that the peer gets this node's packets: pongs, and bulk data that flows. */
   pongs = 0
@@ -99,7 +102,23 @@ export class Connection {
     this.#context = context
     this.#onEnd = onEnd
     this.#outbox = new Outbox(socket, context.identity.nodeId, context.traffic)
-    this.requests = new Requests(peer, context, this.#outbox)
+    const onRequest = (request: IncomingRequest): void => {
+      if (!this.#gate?.takes(request)) context.handlers.onRequest(request)
+    }
+    const handlers = { ...context.handlers, onRequest }
+    this.requests = new Requests(peer, { ...context, handlers }, this.#outbox)
+  }
+
+  /** Whether it may carry more than the comparison of the buckets. */
+  get isOpen(): boolean {
+    return this.#gate?.isOpen ?? true
+  }
+
+  /** Call it before start(). It opens at once unless both nodes compare their buckets. */
+  openAfterProof(greeted: Greeted, events: GateEvents): void {
+    const { buckets } = this.#context
+    if (buckets === undefined || !greeted.comparesBuckets) events.onOpen?.()
+    else this.#gate = new BucketGate(this, greeted, this.#context, buckets, events)
   }
 
   /** See Outbox, also for the next one. */
@@ -119,6 +138,7 @@ export class Connection {
     // After a damaged record a TLS socket stays open.
     socket.on('error', error => this.#break('lost', error.message))
     socket.on('close', () => this.#break('lost', 'it has closed'))
+    this.#gate?.start()
     this.#handleFrames()
     socket.resume()
   }
@@ -178,6 +198,7 @@ export class Connection {
 
   #finish(): void {
     this.#isEnded = true
+    this.#gate?.close()
     this.bypass?.close()
     this.requests.end()
     const socket = this.#socket
@@ -258,8 +279,9 @@ export class Connection {
   #handle(received: Received): void {
     if (received === 'pong') this.pongs++
     else if (received === 'ping') this.#outbox.addFrame(PONG)
-    else if ('messages' in received) this.#context.handlers.onMessages(this.peer, received.messages)
-    else if ('request' in received) this.requests.receive(received.request)
+    else if ('messages' in received) {
+      if (this.isOpen) this.#context.handlers.onMessages(this.peer, received.messages)
+    } else if ('request' in received) this.requests.receive(received.request)
     else if ('response' in received) this.requests.answer(received.response)
     else {
       const { reason } = received

@@ -5,6 +5,7 @@ import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import type { Identity } from './handshake.ts'
 import { Incidents } from './incidents.ts'
 import { limitsOf, type TransportLimits, type TransportOptions } from './options.ts'
+import { PeerBuckets } from './peer-buckets.ts'
 import type { Sockets } from './sockets.ts'
 
 /** A request of another member. */
@@ -66,6 +67,7 @@ export interface NetContext {
   readonly incidents: Incidents
   readonly traffic: Traffic
   readonly handlers: TransportHandlers
+  readonly buckets?: PeerBuckets | undefined
 }
 
 export function netContext(
@@ -83,9 +85,13 @@ export function netContext(
     logger,
     clock = SYSTEM_CLOCK,
   } = options
+  const limits = limitsOf(options)
+  const buckets = options.bucket && new PeerBuckets(options.bucket, clock, limits.bucketProofMs)
+  const comparesBuckets = buckets !== undefined
   return {
-    identity: { clusterId, fingerprint, nodeId, rack, wireVersions, isStateless },
-    limits: limitsOf(options),
+    identity: { clusterId, fingerprint, nodeId, rack, wireVersions, isStateless, comparesBuckets },
+    buckets,
+    limits,
     clock,
     random: options.random ?? Math.random,
     sockets,

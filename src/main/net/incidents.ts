@@ -14,7 +14,7 @@ const LOG_INTERVAL_MS = 10_000
  * - handshakeTimeout, closedEarly: the other side was too slow, or closed during the handshake.
  * - malformed: it does not speak this protocol.
  * - version, cluster: the two share no version of the protocol, or are of different clusters.
- * - history: they have one cluster id, but different buckets.
+ * - history: they have one cluster id, but different buckets, or different copies of one.
  * - node: a member's address is that of another node, or two nodes have one id.
  * - secret, tls: the secrets differ; one side has no TLS, or no certificate that the other trusts.
  * - crowded: there were too many strangers or members.

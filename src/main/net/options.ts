@@ -4,6 +4,7 @@ import type { VersionRange } from '../../codec/versions.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Clock } from './clock.ts'
 import { networkLimitMs } from './network-limit.ts'
+import type { BucketEvidence } from './peer-buckets.ts'
 
 export interface PeerAddress {
   readonly host: string
@@ -25,6 +26,8 @@ export interface TransportOptions {
   readonly clusterId: string
   /** clusterFingerprint() of cluster.json. Members with another one are refused. */
   readonly fingerprint: Uint8Array
+  /** Without it, a node on a copy of the bucket is not refused. */
+  readonly bucket?: BucketEvidence | undefined
   readonly nodeId: number
   /** This node's zone, which its peers learn: see Transport.rackOf(). */
   readonly rack?: string | undefined
@@ -55,6 +58,8 @@ export type TransportLimits = Readonly<typeof TRANSPORT_LIMITS>
 export const TRANSPORT_LIMITS = {
   /** How long a handshake may take, TLS included. */
   handshakeTimeoutMs: 5000,
+  /** How long a new process waits for the comparison of its bucket, before it is used without. */
+  bucketProofMs: 5000,
   /** Connections in their handshake. One more closes the oldest. */
   strangersMax: 256,
   /** Members that are connected to this node. */
@@ -88,6 +93,7 @@ export function limitsOf(
   return {
     ...TRANSPORT_LIMITS,
     handshakeTimeoutMs: networkLimitMs(handshakeTimeoutMs, options),
+    bucketProofMs: networkLimitMs(TRANSPORT_LIMITS.bucketProofMs, options),
     silentPingsMax: Math.ceil(silenceMs / pingIntervalMs),
     ...options.limits,
   }

@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const PLACEMENT = 'test/main/replication/group-placement.test.ts'
+const GATE = 'test/main/net/bucket-gate.test.ts'
 const CHANGES = 'test/simulation/nodes/member-changes.test.ts'
 
 export const MEMBER_MUTANTS: readonly Mutant[] = [
@@ -32,5 +33,33 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     find: '!node.isLeader(number)',
     replacement: 'true',
     test: ['test/simulation/nodes/stale-watches.test.ts', 'watches end on an isolated'],
+  },
+  {
+    rule: 'no request is served before the buckets are compared',
+    file: 'src/main/net/bucket-gate.ts',
+    find: 'else if (!this.isOpen)',
+    replacement: 'else if (false)',
+    test: [GATE, 'a node that knows of a copy'],
+  },
+  {
+    rule: 'no Raft message is taken before the buckets are compared',
+    file: 'src/main/net/connection.ts',
+    find: 'if (this.isOpen)',
+    replacement: 'if (true)',
+    test: [GATE, 'a node that knows of a copy'],
+  },
+  {
+    rule: 'a claim shows a new stateless node nothing',
+    file: 'src/main/net/peer-buckets.ts',
+    find: "before?.verdict === 'same'",
+    replacement: 'true',
+    test: [GATE, 'on a copy is refused'],
+  },
+  {
+    rule: 'a scratch object that was deleted refuses nobody',
+    file: 'src/main/net/bucket-gate.ts',
+    find: ' || !evidence.keeps(id)',
+    replacement: '',
+    test: [GATE, 'a member that closes'],
   },
 ]

@@ -90,6 +90,7 @@ test('a hundred killed stateless nodes leave nothing behind', async t => {
   for (const node of members) assert.equal((await node.status()).statelessNodes, 0)
   await until('the members have forgotten all ids', () => !anyId.test(String(keys())))
   assert.doesNotMatch(String([await metrics(), await files()]), anyId)
+  await until('no scratch object is left', async () => !/probe-/.test(String(await files())))
   const ofCluster = (await files('cluster')).map(name => name.split(/[\\/]/).at(-1))
   assert.deepEqual(
     ofCluster.sort(),
