@@ -3,6 +3,7 @@
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import type { PackQuery } from '../../shared/tables/load-ring.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
+import type { Trail } from '../../shared/view/extent-trail.ts'
 
 export class Miss {
   /** Keeps other objects from passing as a Miss in type checks. */
@@ -36,9 +37,11 @@ export class MissedPack extends Miss implements PackQuery {
   readonly storedBytes: number
   readonly baseOffset: number
   readonly wanted: number
+  readonly trail: Trail
 
-  constructor(memory: TableMemory, pack: number, wanted: number) {
+  constructor(memory: TableMemory, pack: number, wanted: number, trail: Trail) {
     super()
+    this.trail = trail
     this.memory = memory
     this.offset = memory.packOffset(pack)
     this.storedBytes = memory.packs.lengthOf(pack)

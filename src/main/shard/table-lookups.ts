@@ -79,7 +79,8 @@ export function extentInCachedTables(
     blocks.noteHit()
     return foundExtent()
   }
-  const next = step === NOT_CACHED ? meetMiss(0, tables, blocks, reach, offset, sequence) : step
+  const next =
+    step === NOT_CACHED ? meetMiss(0, tables, blocks, reach, place, offset, sequence) : step
   if (next instanceof Miss) return next
   if (next === TAKEN) return foundExtent()
   return searchOne(tables, blocks, reach, place, offset, sequence, deletedAt)
@@ -93,6 +94,7 @@ function meetMiss(
   tables: OpenTables,
   blocks: CachedBlocks,
   reach: Reach,
+  { trail }: ExtentsPlace,
   offset: number,
   sequence: number,
 ): Miss | number {
@@ -100,10 +102,10 @@ function meetMiss(
   const memory = missedTableOf(at, tables)
   const block = missedBlockOf(at)
   const pack = lonePackOf(at, tables, sequence)
-  if (pack < 0 || blocks.packs.shouldCache(memory, block)) {
+  if (pack < 0 || blocks.packs.shouldCache(memory, pack, trail, offset)) {
     return reach.readsFiles ? NEEDS_SEARCH : new MissedBlock(memory, block, memory.placeOf(block))
   }
-  const miss = new MissedPack(memory, pack, offset)
+  const miss = new MissedPack(memory, pack, offset, trail)
   if (!reach.readsFiles) return miss
   return blocks.readPack(miss) ? TAKEN : NEEDS_SEARCH
 }
@@ -174,7 +176,8 @@ function aimAll(batch: Batch, misses: Misses): BlockCacheReader[] {
 function missRow(batch: Batch, at: number, row: number, misses: Misses): void {
   const shard = batch.shards[batch.shardOf[row]]
   const { tables, blocks, sequence } = shard
-  const next = meetMiss(at, tables, blocks, blocks.reach, batch.offsets[row], sequence)
+  const place = batch.places[row]
+  const next = meetMiss(at, tables, blocks, blocks.reach, place, batch.offsets[row], sequence)
   if (next instanceof Miss) misses[row] = next
   else if (next === NEEDS_SEARCH) left[leftCount++] = row
   else {

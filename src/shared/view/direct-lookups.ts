@@ -50,6 +50,7 @@ import {
   lastDeletePassed,
   learnBlocks,
   NEXT_RUN,
+  noteLast,
   packFor,
   stopFor,
   TABLE,
@@ -276,8 +277,7 @@ export function take(
     return GOES_ON
   }
   if (found[BASE_OFFSET] <= deletedAts[at]) return NEEDS_SEARCH
-  trail[LAST_FROM] = found[BASE_OFFSET]
-  trail[LAST_TO] = found[LAST_OFFSET] + 1
+  noteLast(trail, found[BASE_OFFSET], found[LAST_OFFSET])
   trail[LAST_ROW] = packNumbers[at] < 0 ? rows[at] : nextPart[0]
   return TAKEN
 }

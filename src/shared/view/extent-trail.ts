@@ -29,7 +29,9 @@ const TABLES = 0
 export const LAST_FROM = 1
 export const LAST_TO = 2
 export const LAST_ROW = 3
-export const FIRST_STOP = 4
+/** The base offset of the last pack whose block a consumer has had cached. */
+const ADMITTED = 4
+export const FIRST_STOP = 5
 
 /** A stop: the table has no row of the partition before this offset. */
 export const LEAST = 0
@@ -66,7 +68,7 @@ export function trailOf(place: ExtentsPlace, tables: OpenTables): Trail {
 /** Needs only the tables' descriptions. */
 function newTrail({ tp, trail: before }: ExtentsPlace, tables: OpenTables): Trail {
   const prefix = keys.extentPrefix(tp)
-  const trail = [tables.number, Number.POSITIVE_INFINITY, 0, 0]
+  const trail = [tables.number, Number.POSITIVE_INFINITY, 0, 0, UNKNOWN]
   let position = 0
   for (const run of tables.runs) {
     const first = findTable(run, prefix)
@@ -151,6 +153,23 @@ export function packFor(
   const from = trail[stop + FIRST_PUT]
   const share = (offset - from) / (trail[stop + END_OFFSET] - from)
   return packs.find(first, end, first + ((share * (end - first)) | 0), offset)
+}
+
+/** Notes the extent that a read has found last. */
+export function noteLast(trail: Trail, baseOffset: number, lastOffset: number): void {
+  trail[LAST_FROM] = baseOffset
+  trail[LAST_TO] = lastOffset + 1
+}
+
+/**
+ * Whether a miss is that of a consumer, which reads on and so will use the whole block. It is true
+ * only once for a pack: with more consumers than frames, the block would not stay in the cache.
+ */
+export function admitConsumer(trail: Trail, offset: number, packBase: number): boolean {
+  const readsOn = offset > trail[LAST_FROM] && offset <= trail[LAST_TO]
+  if (!readsOn || trail[ADMITTED] === packBase) return false
+  trail[ADMITTED] = packBase
+  return true
 }
 
 /** Whether learnBlocks() would tell nothing new. */
