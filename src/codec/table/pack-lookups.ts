@@ -47,7 +47,8 @@ import { putId } from './packed-row.ts'
 
 const HEAD_BYTES: number = headBytesOf(PUT_COLUMNS)
 const CACHE_LINE_BYTES = 64
-const workInput: DataView = viewOf(WORK_INPUT)
+/** The memory of a pack that was read without its block. */
+export const workInput: DataView = viewOf(WORK_INPUT)
 
 const PART_BITS = 10
 /** Guesses count in so many parts of a pack, since only the pack knows its number of rows. */
@@ -104,10 +105,15 @@ export function findInLonePack(
   offset: number,
   sequence: number,
 ): boolean {
+  if (!isLonePack(length, baseOffset)) return false
+  return findInPack(workInput, 0, length, offset, sequence) === HOLDS
+}
+
+/** Whether WORK_INPUT begins with the intact pack of an entry in the directory. */
+export function isLonePack(length: number, baseOffset: number): boolean {
   const covered = length - PACK_CHECKSUM_BYTES
   if (hashOfWorkInput(covered) !== workInput.getBigInt64(covered, true)) return false
-  if (firstBaseOf(workInput, 0) !== baseOffset) return false
-  return findInPack(workInput, 0, length, offset, sequence) === HOLDS
+  return firstBaseOf(workInput, 0) === baseOffset
 }
 
 /** Prefetches for findInPack(). It reads nothing of the pack. */

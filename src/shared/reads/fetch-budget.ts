@@ -26,6 +26,11 @@ export class FetchBudget {
     return this.partitionBytes < maxBytes && this.sizeBytes < call.maxBytes
   }
 
+  /** How many more bytes the partition of the query gets. */
+  bytesLeft({ maxBytes, call }: { maxBytes: number; call: FetchLimits }): number {
+    return Math.max(0, Math.min(maxBytes - this.partitionBytes, call.maxBytes - this.sizeBytes))
+  }
+
   spend({ sizeBytes }: ExtentLocation): void {
     this.add(sizeBytes, 1)
   }

@@ -14,8 +14,8 @@ import { MetastoreError } from '../../codec/errors.ts'
 import type { ExtentsPlace, LogEnds } from '../memtable/extents-place.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
 import { type ColdRead, misses } from '../tables/cold-read.ts'
-import type { ExtentSink } from '../view/pack-walk.ts'
-import type { ShardView } from '../view/shard-view.ts'
+import type { PackRun } from '../view/pack-runs.ts'
+import type { RunSink, ShardView } from '../view/shard-view.ts'
 import { findByMerge } from './extent-reads.ts'
 import { FetchBudget, type FetchLimits, type SharedBudget } from './fetch-budget.ts'
 import { describeTp, readEnds } from './read.ts'
@@ -50,7 +50,7 @@ export function offsetAfter({ extents }: FetchPlan, query: FetchQuery): number {
   return extents.length === 0 ? query.offset : extents[extents.length - 1].lastOffset + 1
 }
 
-export class ShardPlanner implements ExtentSink {
+export class ShardPlanner implements RunSink {
   /** It has gaps while the ends of logs are unknown. */
   readonly plans: PlanOutcome[]
   /** That of its pages; -1 before the first one. */
@@ -178,6 +178,11 @@ export class ShardPlanner implements ExtentSink {
     rowVisits.add()
     view.letGo()
     return this.#stepsLeft > 0
+  }
+
+  /** See ExtentSink. */
+  expected(sizeBytes: number): number {
+    return Math.min(this.#stepsLeft, Math.floor(this.#budget.bytesLeft(this.#query) / sizeBytes))
   }
 
   /** See ExtentSink. */

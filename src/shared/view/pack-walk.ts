@@ -1,5 +1,6 @@
 /**
- * Reads the extents that follow one in its pack, without a lookup for each.
+ * Reads the extents that follow one in its pack, without a lookup for each, where pack-runs.ts has
+ * found no run: in a paged table, and beside rows of newer sources.
  *
  * Invariant: a packed key has only one version in its table, so only a newer source can hide it.
  * A lookup of the pack's last offset asks each of those for its last row up to there
@@ -8,16 +9,9 @@
 import { type LocatedExtent, locatedExtent, WalkedExtent } from '../../codec/located-extent.ts'
 import { endOf } from '../../codec/table/pack.ts'
 import { PackCursor } from '../../codec/table/pack-cursor.ts'
+import type { ExtentSink } from '../../codec/table/pack-extents.ts'
 import { formatUuidAt } from '../../codec/uuid.ts'
 import type { TableSearch } from './table-search.ts'
-
-/** Takes the extents of a log in their order. It must not read the view. */
-export interface ExtentSink {
-  /** The offset that its next extent has to hold. */
-  readonly offset: number
-  /** @returns whether it wants another one */
-  add(extent: LocatedExtent): boolean
-}
 
 /** Scratch; lookups never nest. */
 const pack = new PackCursor()
