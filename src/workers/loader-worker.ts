@@ -10,7 +10,7 @@ import { readSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import { WORK_INPUT } from '../codec/hash.ts'
 import type { BlockPlace } from '../codec/table/index-page.ts'
-import { findInLonePack } from '../codec/table/pack-lookups.ts'
+import { findInLonePack, isLonePack } from '../codec/table/pack-lookups.ts'
 import { borrowStoredBlock } from '../codec/table/table-reader.ts'
 import { clock } from '../shared/clock.ts'
 import {
@@ -18,6 +18,7 @@ import {
   type LoaderData,
   LoadRing,
   type PackQuery,
+  WHOLE_PACK,
 } from '../shared/tables/load-ring.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
 
@@ -54,6 +55,7 @@ function run(ring: LoadRing, caller: Doorbell, isHelper: boolean): void {
     const descriptor = ring.descriptorOf(load)
     const place = ring.placeOf(load)
     if ('rawBytes' in place) ring.finish(load, readBlock(descriptor, place))
+    else if (place.wanted === WHOLE_PACK) ring.finish(load, readWholePack(descriptor, place))
     else ring.finishPack(load, readPack(descriptor, place))
     untold++
   }
@@ -62,6 +64,12 @@ function run(ring: LoadRing, caller: Doorbell, isHelper: boolean): void {
 function readPack(descriptor: number, pack: PackQuery): boolean {
   if (!read(descriptor, pack.offset, pack.storedBytes)) return false
   return findInLonePack(pack.storedBytes, pack.baseOffset, pack.wanted, Number.POSITIVE_INFINITY)
+}
+
+function readWholePack(descriptor: number, pack: PackQuery): Uint8Array | undefined {
+  const { offset, storedBytes, baseOffset } = pack
+  const isRead = read(descriptor, offset, storedBytes) && isLonePack(storedBytes, baseOffset)
+  return isRead ? WORK_INPUT.subarray(0, storedBytes) : undefined
 }
 
 function readBlock(descriptor: number, place: BlockPlace): Uint8Array | undefined {

@@ -1,6 +1,6 @@
 /**
- * Has blocks and packs of local files read on another thread, for the awaited lookups of one
- * calling thread. The loads of a turn go there as one batch.
+ * Has blocks and packs of local files read on another thread, for the awaited lookups and fetches
+ * of one calling thread. The loads of a turn go there as one batch.
  *
  * Invariants
  *  1. Each load that was accepted ends exactly once, also when a thread fails, and at close().
@@ -30,7 +30,8 @@ const PAUSE_MS = 10_000
 
 export interface BlockLoad {
   readonly descriptor: number
-  readonly place: BlockPlace
+  /** Of a block, or of a WHOLE_PACK. */
+  readonly place: BlockPlace | PackQuery
   /**
    * Must not throw.
    * @param block verified and decompressed, valid until it returns. Undefined: the file lacks the
@@ -67,7 +68,7 @@ export class BlockLoader {
 
   /** @returns false if the shard's worker has to read the block; then the load does not end */
   load(load: Load): boolean {
-    if ('end' in load && load.place.rawBytes > FRAME_BYTES) return false
+    if ('rawBytes' in load.place && load.place.rawBytes > FRAME_BYTES) return false
     if (this.#waiting.length === LOADS_MAX) return false
     if (!this.noteMiss()) return false
     this.#waiting.push(load)

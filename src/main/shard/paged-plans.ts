@@ -1,7 +1,8 @@
 /**
  * Reads a shard's part of a fetch in pages: on the calling thread, with a turn of the event loop
- * between them, and on the worker from the first miss on. The shards of a call thus advance
- * together, and each stops once the earlier requests have spent the budget (fetch-budget.ts).
+ * between them. The block loader reads the packs that a page has missed, all together, and the
+ * worker goes on from any other miss. The shards of a call thus advance together, and each stops
+ * once the earlier requests have spent the budget (fetch-budget.ts).
  *
  * Invariants
  *  1. All pages read one snapshot, which is taken at the call. Only if another node's flush drops
@@ -15,6 +16,7 @@ import { nextTurn } from '../../shared/clock.ts'
 import type { FetchLimits } from '../../shared/reads/fetch-budget.ts'
 import type { FetchQuery, ShardPlans } from '../../shared/reads/fetch-reads.ts'
 import { type FetchCall, ShardPlanner } from '../../shared/reads/shard-planner.ts'
+import type { PackRun } from '../../shared/view/pack-runs.ts'
 import type { ShardView } from '../../shared/view/shard-view.ts'
 import type { LookupSource, ReadTerms } from './lookup-source.ts'
 import { Miss } from './miss.ts'
@@ -25,8 +27,9 @@ const TURN_STEPS = 4096
 const WORKER_EXTENTS_MAX = 16_384
 const PAUSED: Miss = new Miss()
 
-export interface PlanSource extends Pick<LookupSource, 'askWorker' | 'keep' | 'isLost'> {
-  /** Runs a page on this thread, and counts a read if it has a result. */
+export interface PlanSource
+  extends Pick<LookupSource, 'askWorker' | 'keep' | 'isLost' | 'blocks' | 'count'> {
+  /** Runs a page on this thread. */
   runPage(page: (view: ShardView) => ShardPlans | Miss, sequence?: number): ShardPlans | Miss
   /** Whether the committed state can be read now, and no write in flight has to end first. */
   mayReadCommitted(queries: FetchQuery[]): boolean
@@ -58,9 +61,11 @@ export class PagedPlans {
 
   /** Reads the first page, which is the only one of most fetches. */
   search(queries: FetchQuery[]): ShardPlans | Miss {
-    const planner = new ShardPlanner(queries.length)
+    const planner = new ShardPlanner(queries.length, true)
+    const { fileReads } = this.#source.blocks
     const found = this.#readHere(planner, queries, undefined)
     if (found instanceof Miss) return new BegunPlans(planner, found !== PAUSED)
+    this.#source.count(1, this.#source.blocks.fileReads === fileReads ? 0 : 1)
     noteDone(queries)
     return found
   }
@@ -93,12 +98,21 @@ export class PagedPlans {
     const begun = miss instanceof BegunPlans ? miss : undefined
     // On an attached thread, a commit may come between the first page and the snapshot.
     const planner =
-      begun?.planner.sequence === sequence ? begun.planner : new ShardPlanner(queries.length)
+      begun?.planner.sequence === sequence ? begun.planner : new ShardPlanner(queries.length, true)
+    const { blocks } = this.#source
+    let inFiles = false
     for (let isHere = begun?.needsWorker === false; isHere; ) {
-      await nextTurn()
+      const { deferred } = planner
+      if (deferred === undefined) await nextTurn()
+      else if (!(await this.#load(deferred))) break
       terms.limits?.expectGoing()
+      const { fileReads } = blocks
       const found = this.#readHere(planner, queries, sequence)
-      if (!(found instanceof Miss)) return found
+      inFiles ||= deferred !== undefined || blocks.fileReads !== fileReads
+      if (!(found instanceof Miss)) {
+        this.#source.count(1, inFiles ? 1 : 0)
+        return found
+      }
       isHere = found === PAUSED
     }
     for (;;) {
@@ -106,6 +120,18 @@ export class PagedPlans {
       if (rest.length === 0) return { sequence, plans: planner.plans }
       planner.addPage(rest, (await this.#askWorker(rest, sequence, terms)).plans)
     }
+  }
+
+  /** @returns whether all runs are loaded */
+  #load(runs: readonly PackRun[]): Promise<boolean> {
+    const { packs } = this.#source.blocks
+    return new Promise(resolve => {
+      let left = runs.length
+      const onEnd = (): void => {
+        if (--left === 0) resolve(runs.every(isLoaded))
+      }
+      for (const run of runs) if (!packs.loadRun(run, onEnd)) onEnd()
+    })
   }
 
   #readHere(
@@ -135,6 +161,8 @@ export class PagedPlans {
     return found
   }
 }
+
+const isLoaded = ({ loaded }: PackRun): boolean => loaded !== undefined
 
 function noteDone(queries: readonly FetchQuery[]): void {
   const { shared } = queries[0].call

@@ -8,6 +8,8 @@
  *     The extent of a query without bytes never counts: another shard may have the first one.
  *  2. A pause or a miss loses no extent. Only progress counts for a page, so a read always ends.
  *  3. Each call brings the queries, because a worker's first ones point into its ring.
+ *  4. A query that has deferred a run takes its next extent from that run. So each round of loads
+ *     adds an extent, whatever the cache evicts meanwhile.
  */
 import type { ExtentLocation, FetchPlan } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
@@ -19,6 +21,9 @@ import type { RunSink, ShardView } from '../view/shard-view.ts'
 import { findByMerge } from './extent-reads.ts'
 import { FetchBudget, type FetchLimits, type SharedBudget } from './fetch-budget.ts'
 import { describeTp, readEnds } from './read.ts'
+
+/** A page ends when it has deferred so many runs, which the budget may all leave out. */
+const DEFERRED_MAX = 32
 
 /** A call on its own thread. Other threads and nodes get only its limits. */
 export interface FetchCall extends FetchLimits {
@@ -57,6 +62,11 @@ export class ShardPlanner implements RunSink {
   sequence = -1
   /** See ExtentSink. */
   offset = 0
+  /** The runs whose packs the last page has missed. They must be `loaded` before the next one. */
+  deferred: PackRun[] | undefined = undefined
+  #mayDefer: boolean
+  /** By plan: the deferred run that it has not walked to its end. */
+  #runs: (PackRun | undefined)[] | undefined = undefined
   /** By plan. */
   readonly #sizesBytes: number[]
   #budget!: FetchBudget
@@ -69,7 +79,9 @@ export class ShardPlanner implements RunSink {
   #next = 0
   #hasSkipped = false
 
-  constructor(queryCount: number) {
+  /** @param mayDefer whether the caller loads the `deferred` runs; else their misses throw */
+  constructor(queryCount: number, mayDefer = false) {
+    this.#mayDefer = mayDefer
     this.plans = new Array(queryCount)
     this.#sizesBytes = new Array(queryCount)
   }
@@ -87,6 +99,7 @@ export class ShardPlanner implements RunSink {
     this.#next = 0
     this.#hasSkipped = false
     this.#stepsLeft = stepsMax
+    this.deferred = undefined
     const end = this.#eachUnfinished(queries, from, (query, i) => {
       try {
         return this.#extend(view, query, i)
@@ -96,6 +109,10 @@ export class ShardPlanner implements RunSink {
         return true
       }
     })
+    if (this.deferred !== undefined) {
+      this.#next = from
+      return false
+    }
     if (end < queries.length) {
       this.#next = end
       this.#hasSkipped = hasSkipped || cold !== undefined
@@ -165,12 +182,38 @@ export class ShardPlanner implements RunSink {
     this.#index = index
     while (this.#lacksExtent(plan, query)) {
       if (!this.#beginStep(view)) return false
-      if (view.findExtents(place, this)) continue
+      if (this.#walkLoaded()) continue
+      if (view.findExtents(place, this)) {
+        if (this.#runs?.[index] === undefined) continue
+        return (this.deferred as PackRun[]).length < DEFERRED_MAX
+      }
       const extent = findByMerge(view, { place, offset: this.offset })
       // Only a log with a gap, which validate() reports, gives an earlier extent.
       if (extent.lastOffset < this.offset) break
       this.add(extent)
     }
+    return true
+  }
+
+  /** @returns whether the query has got an extent from the run that it had deferred */
+  #walkLoaded(): boolean {
+    const runs = this.#runs
+    const run = runs?.[this.#index]
+    if (runs === undefined || run === undefined) return false
+    const hasWalked = run.loaded !== undefined && run.walk(run.loaded, this)
+    if (!hasWalked || this.offset >= run.endOffset) runs[this.#index] = undefined
+    // A second load would bring the same bytes. The worker reports their damage.
+    if (!hasWalked) this.#mayDefer = false
+    return hasWalked
+  }
+
+  /** See RunSink. */
+  defer(run: PackRun): boolean {
+    if (!this.#mayDefer) return false
+    this.#runs ??= new Array(this.plans.length)
+    this.#runs[this.#index] = run
+    if (this.deferred === undefined) this.deferred = [run]
+    else this.deferred.push(run)
     return true
   }
 

@@ -6,7 +6,7 @@
  *   header   the words of HEADER, a pair of cache lines each
  *   slots    two cache lines each: outcome | descriptor | offset | stored bytes | raw bytes | room
  *            | for a pack, with 0 raw bytes: f64 base offset | f64 wanted offset | the extent
- *   rooms    8 KiB each, as many as slots: the verified and decompressed blocks
+ *   rooms    8 KiB each, as many as slots: the verified and decompressed blocks, or whole packs
  *
  * Invariants
  *  1. A slot belongs to the caller until publish(), then to the one loader whose take() returns it,
@@ -27,6 +27,8 @@ import { copyBytes } from '../memory/bulk-bytes.ts'
 import { FRAME_BYTES } from './frames.ts'
 
 export const LOAD_SLOTS = 128
+/** As the wanted offset of a pack: its bytes are wanted, and come as those of a block do. */
+export const WHOLE_PACK = -1
 export const LOAD_OUTCOME = { pending: 0, loaded: 1, failed: 2 } as const
 
 const HEADER = {
@@ -113,10 +115,12 @@ export class LoadRing {
     return Atomics.load(this.#words, wordsOf(load) + OUTCOME)
   }
 
-  /** The block of a load that has succeeded; valid until its room gets another request. */
+  /** The block or whole pack of a load that has succeeded; valid until its room gets another request. */
   blockOf(load: number): Uint8Array {
     const start = this.#roomOf(load)
-    return this.#blocks.subarray(start, start + this.#words[wordsOf(load) + RAW_BYTES])
+    const at = wordsOf(load)
+    const length = this.#words[at + RAW_BYTES] || this.#words[at + STORED_BYTES]
+    return this.#blocks.subarray(start, start + length)
   }
 
   /** Copies the extent of a pack's load that has succeeded to `found` (found-extent.ts). */
