@@ -25,6 +25,9 @@ import { describeTp, readEnds } from './read.ts'
 /** A page ends when it has deferred so many runs, which the budget may all leave out. */
 const DEFERRED_MAX = 32
 
+/** Never read. Writing here keeps the compiler from dropping the loads ahead. */
+const touched = new Float64Array(1)
+
 /** A call on its own thread. Other threads and nodes get only its limits. */
 export interface FetchCall extends FetchLimits {
   /** The opposite of FetchOptions.awaitWrites. */
@@ -125,6 +128,8 @@ export class ShardPlanner implements RunSink {
   /** Takes all at once: before a later page, other reads may move them past this sequence. */
   #takeKnownEnds(view: ShardView, queries: readonly FetchQuery[]): void {
     this.sequence = view.sequence
+    // The loop is so short that the processor waits for all its cache misses at once.
+    for (const { place } of queries) touched[0] += place.trail[0] + (place.ends?.sequence ?? 0)
     for (let i = 0; i < queries.length; i++) {
       const ends = view.knownEnds(queries[i].place)
       if (ends !== undefined) this.plans[i] = emptyPlan(queries[i], ends)

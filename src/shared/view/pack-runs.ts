@@ -10,8 +10,10 @@
  */
 import type { BlockBytes } from '../../codec/table/block-cursor.ts'
 import { type ExtentSink, walkExtents } from '../../codec/table/pack-extents.ts'
+import { expectPack, PACK_PARTS } from '../../codec/table/pack-lookups.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { Memtable } from '../memtable/memtable.ts'
+import type { Frames } from '../tables/frames.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
 import type { TableMemory } from '../tables/table-memory.ts'
 import {
@@ -58,6 +60,18 @@ export class PackRun {
   /** The offset behind its last extent. */
   get endOffset(): number {
     return this.memory.packs.endOffsetOf(this.pack)
+  }
+
+  /** Loads the pack's head and first rows at once, if a frame has them. That needs no hold. */
+  prefetch(frames: Frames): void {
+    const { memory, pack, offset } = this
+    const { packs } = memory
+    const frame = memory.slots[this.block] - 1
+    if (frame < 0) return
+    const baseOffset = packs.baseOffsetOf(pack)
+    const part = (PACK_PARTS * (offset - baseOffset)) / (this.endOffset - baseOffset)
+    expectPack(frames, frames.startOf(frame) + packs.startOf(pack), packs.lengthOf(pack), part)
+    frames.loadExpected()
   }
 
   inBlock({ view, start }: BlockBytes): PackBytes {
