@@ -14,6 +14,12 @@ const BINARIES = [
     ownFlags: ['--importMemory'],
   },
   {
+    module: 'codec/table/records-binary.ts',
+    name: 'RECORDS_BASE64',
+    assembly: 'assembly/records.ts',
+    ownFlags: ['--importMemory'],
+  },
+  {
     module: 'compression/loops-binary.ts',
     name: 'LOOPS_BASE64',
     assembly: 'broker/assembly/loops.ts',

@@ -9,7 +9,8 @@ const STAMPS = '.build/stamps.json'
 /** A change to one of these outdates all of .build. */
 const RECIPE = [
   ...['scripts/assemble.js', 'scripts/build.js', 'scripts/bundle.js'],
-  ...['tsconfig.json', 'tsconfig.test.json', 'assembly/lz4.ts', 'broker/assembly/loops.ts'],
+  ...['tsconfig.json', 'tsconfig.test.json'],
+  ...['assembly/lz4.ts', 'assembly/records.ts', 'broker/assembly/loops.ts'],
 ]
 
 /** Ends this process if the program fails. */

@@ -8,8 +8,9 @@
  *     from an earlier block, and never stays in the result.
  *  3. Where the loop cannot run (no SIMD, or a build without it), lz4-wasm does all the work.
  */
-import { type WebAssemblyApi, WORK_INPUT, WORK_MEMORY } from './hash.ts'
+import { WORK_INPUT, WORK_MEMORY } from './hash.ts'
 import { LZ4_BASE64 } from './lz4-binary.ts'
+import { loadLoop } from './work-loops.ts'
 
 const BYTES_MAX: number = WORK_INPUT.length
 const INPUT_AT: number = WORK_INPUT.byteOffset
@@ -20,18 +21,6 @@ type Decode = (at: number, end: number, first: number, last: number) => number
 
 /** Undefined before the first block; null if the loop cannot run. */
 let decode: Decode | null | undefined
-
-function instantiate(): Decode | null {
-  try {
-    const { Module, Instance } = (globalThis as unknown as { WebAssembly: WebAssemblyApi })
-      .WebAssembly
-    const module = new Module(Buffer.from(LZ4_BASE64, 'base64'))
-    const { exports } = new Instance(module, { env: { memory: WORK_MEMORY } })
-    return (exports as { decode: Decode }).decode
-  } catch {
-    return null
-  }
-}
 
 /**
  * @param from where the sequences begin in `bytes`
@@ -44,7 +33,7 @@ export function decodeSmallBlock(
   sizeBytes: number,
 ): Uint8Array | undefined {
   if (bytes.length > BYTES_MAX || sizeBytes > BYTES_MAX) return undefined
-  if (decode === undefined) decode = instantiate()
+  if (decode === undefined) decode = loadLoop<Decode>(LZ4_BASE64, 'decode')
   if (decode === null) return undefined
   WORK_INPUT.set(bytes)
   const isValid = decode(INPUT_AT + from, INPUT_AT + bytes.length, OUTPUT_AT, OUTPUT_AT + sizeBytes)

@@ -1,5 +1,6 @@
 import type { ByteWriter } from '../../codec/bytes.ts'
 import type { WalkedExtent } from '../../codec/located-extent.ts'
+import type { OpenPage } from '../../codec/table/record-runs.ts'
 
 /** A walk over the extents of one partition (reads/extent-scan.ts). */
 export interface ExtentWalk {
@@ -34,6 +35,11 @@ export interface RowCursor {
    * @returns what the last visit has returned
    */
   walkExtents(walk: ExtentWalk, limit: number): boolean
+  /**
+   * Appends records behind the row to a page. It stops before the key `limit`, and may stop before
+   * any other row. The cursor stays at the last row in the page. Only tables have it.
+   */
+  putRun?(page: OpenPage, limit: Uint8Array): void
   /** The row's key; good until the cursor moves. Only when valid. */
   key(): Uint8Array
   /** The row's value; empty for a delete. Good until the cursor moves. Only when valid. */

@@ -17,6 +17,12 @@ class RowVisits {
     if (++this.count > this.#countMax) throw new LongRead()
   }
 
+  /** @throws LongRead */
+  addMany(rows: number): void {
+    this.count += rows
+    if (this.count > this.#countMax) throw new LongRead()
+  }
+
   /** add() throws after so many more rows. Set it to Infinity again when the read ends. */
   limit(rows: number): void {
     this.#countMax = this.count + rows

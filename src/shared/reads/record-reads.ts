@@ -102,13 +102,16 @@ function scanMerged(
   const scan = view.recordCursor(place, from, to)
   if (reverse) scan.seekLast()
   else scan.seekFirst()
-  for (let rows = 0; scan.valid; ) {
+  const open = { out: page, keysFrom: place.bytes.length, values, bytesMax, rowsLeft: limit }
+  while (scan.valid) {
     if (page.length > bytesMax) return false
     scan.putKey(page, place.bytes.length)
     if (values) putValue(scan)
     else page.varint(0)
+    open.rowsLeft--
+    if (!reverse) scan.putRun(open)
     // Do not read the row after the last one.
-    if (++rows === limit) return false
+    if (open.rowsLeft === 0) return false
     if (reverse) scan.prev()
     else scan.next()
   }

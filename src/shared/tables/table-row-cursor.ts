@@ -2,6 +2,7 @@
 import type { ByteWriter } from '../../codec/bytes.ts'
 import { hasPrefix, KeyBuilder, keyNumber, keyTopicPartition } from '../../codec/keys.ts'
 import { baseOffsetOf, shapeOf, walkRow } from '../../codec/table/extent-block.ts'
+import { type OpenPage, putRun } from '../../codec/table/record-runs.ts'
 import type { TableCursor } from '../../codec/table/table-cursor.ts'
 import type { ExtentWalk, RowCursor } from '../memtable/row-cursor.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
@@ -122,6 +123,16 @@ export class TableRowCursor implements RowCursor {
     cursor.seekRow(row)
     this.#hasKey = false
     return goesOn
+  }
+
+  putRun(page: OpenPage, limit: Uint8Array): void {
+    const cursor = this.#cursor.inBlock
+    const { row } = cursor
+    const count = putRun(page, cursor.block, row, cursor.rowsBefore(limit), this.#sequence)
+    if (count === 0) return
+    this.#hasKey = false
+    cursor.seekRow(row + count)
+    rowVisits.addMany(count)
   }
 
   key(): Uint8Array {

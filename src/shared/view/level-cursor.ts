@@ -1,5 +1,6 @@
 /** A cursor over a level. Its tables are disjoint; each is opened when the cursor comes to it. */
 import type { ByteWriter } from '../../codec/bytes.ts'
+import type { OpenPage } from '../../codec/table/record-runs.ts'
 import type { ExtentWalk, RowCursor } from '../memtable/row-cursor.ts'
 import type { ScanBounds } from '../memtable/scan-bounds.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
@@ -56,6 +57,10 @@ export class LevelCursor implements RowCursor {
 
   walkExtents(walk: ExtentWalk, limit: number): boolean {
     return this.#standing.walkExtents(walk, limit)
+  }
+
+  putRun(page: OpenPage, limit: Uint8Array): void {
+    this.#standing.putRun?.(page, limit)
   }
 
   key(): Uint8Array {

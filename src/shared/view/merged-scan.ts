@@ -5,10 +5,14 @@
  */
 import { type ByteWriter, compareBytes } from '../../codec/bytes.ts'
 import { keyNumber, prefixEnd } from '../../codec/keys.ts'
+import type { OpenPage } from '../../codec/table/record-runs.ts'
 import type { ExtentWalk, RowCursor } from '../memtable/row-cursor.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
 import type { ScanBounds } from '../memtable/scan-bounds.ts'
 import { type ColdRead, misses } from '../tables/cold-read.ts'
+
+/** A run copies its block, which sources whose keys alternate should not pay for each row. */
+const RUN_ROWS_MIN = 4
 
 export class MergedScan {
   readonly bounds: ScanBounds
@@ -18,6 +22,12 @@ export class MergedScan {
   /** The source with the row, -1 when there is none. */
   #current = -1
   #forward = true
+  /** The source of the last putRun(), and how many rows it has had in a row without a run. */
+  #streakSource = -1
+  #streak = 0
+  #shortRuns = 0
+  /** The result of #end(), once it is needed for runs. */
+  #runsEnd: Uint8Array | undefined = undefined
 
   /** @param sources newest first */
   constructor(sources: readonly RowCursor[], bounds: ScanBounds) {
@@ -104,6 +114,32 @@ export class MergedScan {
       limit = isForward ? Math.min(limit, baseOffset) : Math.max(limit, baseOffset)
     }
     return current.walkExtents(walk, limit)
+  }
+
+  /**
+   * In a forward scan of records: lets the source with the row append the following ones to the
+   * page, as far as no other source has a key. See RowCursor.putRun().
+   */
+  putRun(page: OpenPage): void {
+    const current = this.#sources[this.#current]
+    if (this.#streakSource !== this.#current) {
+      // The first source of a scan has a run on trust: most scans have only one.
+      this.#streak = this.#streakSource < 0 ? RUN_ROWS_MIN : 0
+      this.#streakSource = this.#current
+    }
+    if (++this.#streak < RUN_ROWS_MIN || page.rowsLeft < RUN_ROWS_MIN) return
+    if (current.putRun === undefined) return
+    this.#runsEnd ??= this.#end() as Uint8Array
+    let limit = this.#runsEnd
+    for (const source of this.#sources) {
+      if (source === current || !source.valid) continue
+      if (compareBytes(source.key(), limit) < 0) limit = source.key()
+    }
+    const { rowsLeft } = page
+    current.putRun(page, limit)
+    // Each short run makes the next try wait longer, as among many deletes or versions.
+    if (rowsLeft - page.rowsLeft < RUN_ROWS_MIN) this.#streak = -RUN_ROWS_MIN * this.#shortRuns++
+    else this.#shortRuns = 0
   }
 
   /** Leaves the row, as if there were no more. */
