@@ -257,15 +257,25 @@ function recordOptions({ snapshot }: LevelReadOptions): RecordReadOptions | unde
   return snapshot == null ? undefined : { snapshot: snapshot.records }
 }
 
+type BufferClass = new (memory: ArrayBufferLike, start: number, length: number) => Buffer
+
+/** In Node it is the class behind Buffer.from(), which spares each row the checks of that. */
+const Species: BufferClass | undefined = Reflect.get(Buffer, Symbol.species)
+const FastBuffer: BufferClass | undefined = Object.is(Species, Buffer) ? undefined : Species
+
+function bufferAt(memory: ArrayBufferLike, start: number, length: number): Buffer {
+  return FastBuffer ? new FastBuffer(memory, start, length) : Buffer.from(memory, start, length)
+}
+
 function bufferOf(bytes: Uint8Array | undefined): Buffer | undefined {
-  return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  return bytes && bufferAt(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
 /** A view: the memory of a page is not used again. */
-function keyBuffer({ bytes, keyStart, keyEnd }: RecordPage): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset + keyStart, keyEnd - keyStart)
+function keyBuffer({ buffer, byteOffset, keyStart, keyEnd }: RecordPage): Buffer {
+  return bufferAt(buffer, byteOffset + keyStart, keyEnd - keyStart)
 }
 
-function valueBuffer({ bytes, valueStart, valueEnd }: RecordPage): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset + valueStart, valueEnd - valueStart)
+function valueBuffer({ buffer, byteOffset, valueStart, valueEnd }: RecordPage): Buffer {
+  return bufferAt(buffer, byteOffset + valueStart, valueEnd - valueStart)
 }

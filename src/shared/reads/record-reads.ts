@@ -126,6 +126,9 @@ export class RecordPage {
   readonly bytes: Uint8Array
   /** Whether the scan has reached the end of its range; false: more rows may follow. */
   readonly isEnd: boolean
+  /** Those of `bytes`, whose getters are calls into V8. */
+  readonly buffer: ArrayBufferLike
+  readonly byteOffset: number
   readonly #reader: ByteReader
   keyStart = 0
   keyEnd = 0
@@ -135,6 +138,8 @@ export class RecordPage {
   constructor(bytes: Uint8Array, isEnd: boolean) {
     this.bytes = bytes
     this.isEnd = isEnd
+    this.buffer = bytes.buffer
+    this.byteOffset = bytes.byteOffset
     this.#reader = new ByteReader(bytes, 'page')
   }
 
@@ -146,26 +151,47 @@ export class RecordPage {
   /** To the next row; false when there is none, and nothing changes. */
   next(): boolean {
     const reader = this.#reader
-    if (reader.remaining === 0) return false
+    const at = reader.position
+    if (at === reader.end) return false
+    const { bytes } = this
+    const keyEnd = at + 1 + bytes[at]
+    const valueEnd = keyEnd + 1 + bytes[keyEnd]
+    const hasShortLengths = (bytes[at] | bytes[keyEnd]) < 128 && valueEnd <= reader.end
+    if (!hasShortLengths) return this.#nextLong()
+    this.keyStart = at + 1
+    this.keyEnd = keyEnd
+    // The first byte is the row's version.
+    this.valueStart = Math.min(keyEnd + 2, valueEnd)
+    this.valueEnd = valueEnd
+    reader.position = valueEnd
+    return true
+  }
+
+  #nextLong(): boolean {
+    const reader = this.#reader
     const keyBytes = reader.varint()
     this.keyStart = reader.need(keyBytes)
     this.keyEnd = this.keyStart + keyBytes
     const valueBytes = reader.varint()
     const start = reader.need(valueBytes)
     this.valueEnd = start + valueBytes
-    // The first byte is the row's version.
     this.valueStart = valueBytes === 0 ? start : start + 1
     return true
   }
 
   /** The row's key; a view. */
   key(): Uint8Array {
-    return this.bytes.subarray(this.keyStart, this.keyEnd)
+    return this.#view(this.keyStart, this.keyEnd)
   }
 
   /** The row's value; a view. */
   value(): Uint8Array {
-    return this.bytes.subarray(this.valueStart, this.valueEnd)
+    return this.#view(this.valueStart, this.valueEnd)
+  }
+
+  /** Faster than subarray(). */
+  #view(start: number, end: number): Uint8Array {
+    return new Uint8Array(this.buffer, this.byteOffset + start, end - start)
   }
 }
 
