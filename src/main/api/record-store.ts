@@ -31,7 +31,6 @@ import {
   recordKind,
 } from './record-batch.ts'
 import {
-  nextRow,
   PAGE_BYTES,
   pageArguments,
   type RecordRange,
@@ -47,6 +46,7 @@ import {
   writeCheckedRecords,
 } from './record-writes.ts'
 import { type ApiShard, copyOfPartition } from './router.ts'
+import { ScannedRows } from './scanned-rows.ts'
 import { checkWriteOptions, LEADER_FIELDS } from './write-options.ts'
 
 export type { RecordRange }
@@ -224,24 +224,9 @@ export class RecordStore {
       const limit = checkNumber(range.limit ?? Number.MAX_SAFE_INTEGER, 'limit', undefined, 1)
       this.#placeOf(tp)
       this.#limitsOf(o)
-      return this.#rows(copyOfPartition(tp), scan, limit, o && { ...o })
+      const [own, options] = [copyOfPartition(tp), o && { ...o }]
+      return new ScannedRows(scan, limit, left => this.page(own, scan, left, options))
     })
-  }
-
-  async *#rows(
-    tp: TopicPartition,
-    scan: RecordScan,
-    limit: number,
-    o: RecordReadOptions | undefined,
-  ): AsyncIterable<{ key: Uint8Array; value: Uint8Array }> {
-    for (let left = limit; left > 0; ) {
-      const page = await this.page(tp, scan, left, o)
-      while (nextRow(page, scan, left)) {
-        left--
-        yield { key: page.key(), value: page.value() }
-      }
-      if (page.isEnd) return
-    }
   }
 
   /**
