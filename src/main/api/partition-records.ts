@@ -11,6 +11,7 @@ const RecordCalls: PartitionCallsClass<Records> = partitionCalls<Records>({
   getMany: true,
   hasMany: true,
   scan: true,
+  visit: true,
   snapshot: true,
   put: true,
   delete: true,

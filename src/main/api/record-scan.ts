@@ -1,12 +1,13 @@
 /** The range of a scan of records, and its way from page to page. */
 import { markAsUntransferable } from 'node:worker_threads'
+import type { ByteWriter } from '../../codec/bytes.ts'
 import type { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import type {
   RecordBound,
   RecordPage,
   ScanRecordsArguments,
 } from '../../shared/reads/record-reads.ts'
-import { checkBoolean, checkFields } from '../base/checks.ts'
+import { checkBoolean, checkFields, checkNumber } from '../base/checks.ts'
 import { ownKey, type RecordKey } from './record-batch.ts'
 
 /** The largest page of a scan. getMany() also reads that many bytes at a time. */
@@ -34,16 +35,18 @@ export interface RecordScan {
   reverse: boolean
   /** Whether to read values; else they are empty. */
   values: boolean
+  /** Only for visit(): each page that this thread reads lies in this memory. */
+  into?: ByteWriter | undefined
 }
 
 /** The read of a scan's next page. */
 export function pageArguments(
   place: RecordsPlace,
-  { lower, upper, reverse, values }: RecordScan,
+  { lower, upper, reverse, values, into }: RecordScan,
   rowsLeft: number,
 ): ScanRecordsArguments {
   const limit = Math.min(rowsLeft, PAGE_ROWS)
-  return { place, lower, upper, reverse, values, limit, bytesMax: PAGE_BYTES }
+  return { place, lower, upper, reverse, values, limit, bytesMax: PAGE_BYTES, into }
 }
 
 /** A transfer of one row to another thread would take the following rows away. */
@@ -76,7 +79,12 @@ export function scanOf(range: RecordRange): RecordScan {
     upper: lte === undefined ? boundOf(lt, 'lt', false) : boundOf(lte, 'lte', true),
     reverse: checkBoolean(reverse, 'reverse'),
     values: true,
+    into: undefined,
   }
+}
+
+export function limitOf({ limit }: RecordRange): number {
+  return checkNumber(limit ?? Number.MAX_SAFE_INTEGER, 'limit', undefined, 1)
 }
 
 function boundOf(

@@ -7,7 +7,7 @@ import type { RecordPage } from '../../shared/reads/record-reads.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
 import { WRITE_KIND } from '../../shared/writes/write-kinds.ts'
 import { CALLS } from '../base/channels.ts'
-import { checkEach, checkNumber } from '../base/checks.ts'
+import { checkEach } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import { show } from '../base/show.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
@@ -31,6 +31,7 @@ import {
   recordKind,
 } from './record-batch.ts'
 import {
+  limitOf,
   PAGE_BYTES,
   pageArguments,
   type RecordRange,
@@ -39,6 +40,7 @@ import {
   untransferable,
 } from './record-scan.ts'
 import { RecordSnapshot } from './record-snapshot.ts'
+import { type LentRow, visitRows } from './record-visit.ts'
 import { RecordWatch, type WatchOptions, type WatchRange } from './record-watch.ts'
 import {
   RECORD_WRITE_FIELDS,
@@ -221,12 +223,35 @@ export class RecordStore {
   ): AsyncIterable<{ key: Uint8Array; value: Uint8Array }> {
     return iterated(() => {
       const scan = scanOf(range)
-      const limit = checkNumber(range.limit ?? Number.MAX_SAFE_INTEGER, 'limit', undefined, 1)
-      this.#placeOf(tp)
-      this.#limitsOf(o)
-      const [own, options] = [copyOfPartition(tp), o && { ...o }]
-      return new ScannedRows(scan, limit, left => this.page(own, scan, left, options))
+      return new ScannedRows(scan, limitOf(range), this.#pagesOf(tp, scan, o))
     })
+  }
+
+  /**
+   * As scan(), but calls `visitor` for each row, and makes no object for it. That is the fastest way
+   * to read many rows. The row is only lent: it is valid until the visitor returns, which therefore
+   * must not be async. The visit ends when the visitor returns false, or throws.
+   */
+  async visit(
+    tp: TopicPartition,
+    range: RecordRange,
+    visitor: (row: LentRow) => unknown,
+    o?: RecordReadOptions,
+  ): Promise<void> {
+    const scan = scanOf(range)
+    await visitRows(scan, limitOf(range), visitor, this.#pagesOf(tp, scan, o))
+  }
+
+  /** Checks and copies the arguments of a scan at its call. */
+  #pagesOf(
+    tp: TopicPartition,
+    scan: RecordScan,
+    o: RecordReadOptions | undefined,
+  ): (rowsLeft: number) => Promise<RecordPage> {
+    this.#placeOf(tp)
+    this.#limitsOf(o)
+    const [own, options] = [copyOfPartition(tp), o && { ...o }]
+    return rowsLeft => this.page(own, scan, rowsLeft, options)
   }
 
   /**

@@ -27,6 +27,8 @@ export interface ScanRecordsArguments {
   limit: number
   /** A page ends after about so many bytes; it has at least one row. */
   bytesMax: number
+  /** Only on the calling thread: the page is written here, and is not copied. */
+  into?: ByteWriter | undefined
 }
 
 /** Scratch; reads never nest. */

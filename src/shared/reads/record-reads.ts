@@ -63,7 +63,7 @@ export const getRecords: Read<RecordsArguments, (Uint8Array | undefined)[]> = {
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const bound = optional(struct<RecordBound>({ key: blob, isInclusive: flag }))
 /** Scratch for the rows of a page. */
-const page = new ByteWriter(4096)
+const scratch = new ByteWriter(4096)
 
 export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
   args: struct({
@@ -83,11 +83,13 @@ export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
     },
   },
   run(view, args) {
+    const page = args.into ?? scratch
     page.reset()
     const only = args.reverse ? undefined : view.onlyMemtableOf(args.place)
     const isEnd =
-      only === undefined ? scanMerged(view, args) : scanRecordList(only, view.sequence, args, page)
-    return new RecordPage(copyOfPart(page.dataView, 0, page.length), isEnd)
+      only === undefined ? scanMerged(view, args, page) : scanRecordList(only, view.sequence, args, page)
+    const bytes = page === scratch ? copyOfPart(page.dataView, 0, page.length) : page.view()
+    return new RecordPage(bytes, isEnd)
   },
 }
 
@@ -95,6 +97,7 @@ export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
 function scanMerged(
   view: ShardView,
   { place, lower, upper, reverse, values, limit, bytesMax }: ScanRecordsArguments,
+  page: ByteWriter,
 ): boolean {
   const to = upper && edgeOf(place, upper, upper.isInclusive)
   // After `to`, which would overwrite the result of rowKey().
@@ -106,7 +109,7 @@ function scanMerged(
   while (scan.valid) {
     if (page.length > bytesMax) return false
     scan.putKey(page, place.bytes.length)
-    if (values) putValue(scan)
+    if (values) putValue(scan, page)
     else page.varint(0)
     open.rowsLeft--
     if (!reverse) scan.putRun(open)
@@ -196,7 +199,7 @@ export class RecordPage {
 }
 
 /** Appends a row's value: a version, then the caller's bytes. */
-function putValue(scan: MergedScan): void {
+function putValue(scan: MergedScan, page: ByteWriter): void {
   // Before page.bytes is read: the page may get a new array as it grows.
   const start = scan.putValue(page)
   expectRowVersion(page.bytes[start])
