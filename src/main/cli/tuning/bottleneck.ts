@@ -1,8 +1,9 @@
 /** Names what has limited a trial. The verdict is a function of the measured figures alone. */
 
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
-import { countText, durationText, plural } from '../../base/units.ts'
+import { bytesText, countText, durationText, plural } from '../../base/units.ts'
 import { MORE_SHARDS } from '../../bootstrap/shard-count.ts'
+import { blockCacheBytesFor } from './cache-size.ts'
 import { sum } from './latencies.ts'
 
 /** A thread or disk that is at work for this share of the time makes calls wait. */
@@ -92,6 +93,8 @@ export interface Measured {
   readonly cores: number
   /** An append commits in all shards of its batches. */
   readonly sharedObjects?: boolean
+  /** The extents that the store was filled with, and the size of its block cache. */
+  readonly cache?: { extents: number; bytesMax: number }
 }
 
 /** If several nodes have the same finding, the result names the one with the greatest `weight`. */
@@ -220,7 +223,7 @@ function hotShard({ shards }: NodeFigures, { figures }: Measured): Found | false
   }
 }
 
-function blockCache(node: NodeFigures): Found | false {
+function blockCache(node: NodeFigures, { cache }: Measured): Found | false {
   const { blockHitsPerSecond: hits, blockMissesPerSecond: misses } = node
   const weight = misses / sum(node.shards.map(one => one.callsPerSecond))
   if (!(node.isBlockCacheFull && Number.isFinite(weight) && weight >= MISSES_PER_CALL_MIN))
@@ -228,7 +231,12 @@ function blockCache(node: NodeFigures): Found | false {
   const figure =
     `The block cache lacked ${percent(misses / (hits + misses))} of the blocks that were read: ` +
     `${countText(misses)} a second.`
-  return { part: 'block cache', weight, figure, advice: 'Raise blockCacheBytesMax.' }
+  const sizeBytes = blockCacheBytesFor(cache?.extents ?? 0)
+  const size =
+    cache !== undefined && sizeBytes > cache.bytesMax
+      ? `: ${bytesText(sizeBytes)} hold ${countText(cache.extents)} extents of steady partitions`
+      : ''
+  return { part: 'block cache', weight, figure, advice: `Raise blockCacheBytesMax${size}.` }
 }
 
 function confirmations(node: NodeFigures): Found | false {

@@ -5,6 +5,7 @@
  */
 import { CLUSTER_SHARDS_MAX } from '../../../codec/bucket/cluster-file.ts'
 import { bytesText } from '../../base/units.ts'
+import { blockCacheBytesFor } from './cache-size.ts'
 import type { TrialResult } from './trial-result.ts'
 import {
   brokenRule,
@@ -33,6 +34,8 @@ export interface Plan extends Rules {
   /** Whether to measure with fewer cores too, to check the formula for other machines. */
   readonly sweepsCores: boolean
   readonly partitions: number
+  /** Those that the store is filled with. */
+  readonly extents: number
   readonly memoryBytesMax: number
 }
 
@@ -172,7 +175,13 @@ function valuesOf(name: Name, present: Tuned, plan: Plan): (number | string)[] {
     ),
     ioThreads: doubling(1, Math.max(4, Math.min(16, cores))),
     memtableBytesMax: [2 * MIB, 8 * MIB, 32 * MIB, 128 * MIB],
-    blockCacheBytesMax: [4 * MIB, 16 * MIB, 64 * MIB, 256 * MIB],
+    blockCacheBytesMax: [
+      4 * MIB,
+      16 * MIB,
+      64 * MIB,
+      256 * MIB,
+      Math.max(256 * MIB, blockCacheBytesFor(plan.extents)),
+    ],
     cacheBytesMax: [4 * MIB, 4096 * MIB],
   }[name]
   return [...new Set([...(lists[name] ?? usual), present[name]])].sort((a, b) => a - b)

@@ -79,14 +79,14 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
 interface Conditions {
   /** How many members have each shard. */
   readonly replicas: number
-  readonly workload: Pick<WorkloadOptions, 'sharedObjects'>
+  readonly workload: Pick<WorkloadOptions, 'sharedObjects'> & { readonly extents?: number }
   readonly network: NetworkUse | undefined
 }
 
 export function resultOf(
   trial: Trial,
   nodes: readonly NodeResult[],
-  { replicas, workload: { sharedObjects = false }, network }: Conditions,
+  { replicas, workload: { sharedObjects = false, extents = 0 }, network }: Conditions,
 ): TrialResult {
   const { settings, threads, rate = null } = trial
   const members = nodes.filter(node => !node.figures.isStateless)
@@ -121,6 +121,7 @@ export function resultOf(
     ...(rtt && (replicas > 1 || stateless > 0) && { network: networkWaitOf(node, rtt) }),
   })
   const figures = { nodes: nodes.map(figuresOf), coresBusy: cpu.coresBusy }
+  const cache = { extents, bytesMax: settings.blockCacheBytesMax }
   const counts = { threads, ioThreads: settings.ioThreads.max, cores: nodes[0].cpu.cores }
   return {
     // A worker without a shard is not started.
@@ -149,7 +150,7 @@ export function resultOf(
     memoryBytes: Math.max(...members.map(node => node.peakMemoryBytes)) + unfilledBytes,
     ...{ rowBytes, flushedBytes: sum(nodes.map(node => node.flushedBytes)) },
     bucketRequests: requestsOf(nodes),
-    ...verdictOf({ figures, callsPerSecond, rate, sharedObjects, ...counts }),
+    ...verdictOf({ figures, callsPerSecond, rate, sharedObjects, cache, ...counts }),
     figures,
   }
 }

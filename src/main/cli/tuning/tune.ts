@@ -119,6 +119,7 @@ function planOf(request: Request, flags: TuneFlags): Plan {
   return {
     ...rulesOf(request, flags),
     sharedObjects: request.workload.sharedObjects,
+    extents: request.workload.extents,
     ...{ rounds, partitions, memoryBytesMax: flags.memory ?? available / 2 },
     names: TUNED.filter(name => only.includes(name) || name in flags),
     cores: availableParallelism(),

@@ -154,3 +154,10 @@ test('with shared objects, a full worker is no advice for more shards', () => {
   assert.match(findings(full, { sharedObjects: true })[0], /adds a commit .* Compare them first/)
   assert.match(findings([full, full], { sharedObjects: true })[0], /Raise workers\.$/)
 })
+
+test('the advice for misses names a block cache that holds the extents', () => {
+  const adviceOf = (extents: number) =>
+    findings({ blockMissesPerSecond: 500 }, { cache: { extents, bytesMax: 64 << 20 } })[0]
+  assert.match(adviceOf(30e6), /Raise blockCacheBytesMax: 512 MiB hold 30.000.000 extents/)
+  assert.match(adviceOf(1e6), /Raise blockCacheBytesMax\.$/)
+})

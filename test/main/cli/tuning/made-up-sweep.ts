@@ -36,6 +36,7 @@ export async function sweepOf(
   const plan: Plan = {
     ...{ start: START, names: TUNED, lists: {}, nodes: 1, sizedByBroker: () => ({}) },
     ...{ rounds: 3, cores: 8, sweepsCores: true, partitions: 1000, memoryBytesMax: 1e9 },
+    extents: 1e6,
     ...changes,
   }
   let trials = 0

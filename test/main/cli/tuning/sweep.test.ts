@@ -186,3 +186,11 @@ test('at a fixed rate the lowest p99 wins', async () => {
   )
   assert.deepEqual([changes, curves[0].why], [{ readPath: 'worker' }, '50 % faster than auto'])
 })
+
+test('a store beyond the usual block caches gets one that holds its extents', async () => {
+  const { changes } = await sweepOf(
+    ({ blockCacheBytesMax }) => ({ callsPerSecond: blockCacheBytesMax < 430 * MIB ? 1000 : 2000 }),
+    { extents: 30e6 },
+  )
+  assert.equal(changes.blockCacheBytesMax, 512 * MIB)
+})
