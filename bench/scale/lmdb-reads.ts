@@ -6,7 +6,7 @@ import { requirePeer } from '../store/peers/peers.ts'
 import { baseOffsetOf, type Shape } from './extents.ts'
 import { extentOf, lastOffsetIn, newKey, sizeIn, timestampIn, writeKey } from './peer-rows.ts'
 import type { Queries } from './queries.ts'
-import { peerReadsOf, type Reads, rowsOf, synchronous } from './reads.ts'
+import { checkPlan, FETCHES, peerReadsOf, type Reads, rowsOf, synchronous } from './reads.ts'
 
 export function lmdbReads(folder: string, shape: Shape): Reads {
   const start = newKey()
@@ -57,8 +57,31 @@ export function lmdbReads(folder: string, shape: Shape): Reads {
     for (const { value } of walks.getRange({ start, limit: shape.length })) last = value
     answers.expect(last, baseOffsetOf(partitions[i], shape.length - 1))
   })
+  const open = extents.getRange({ start })
+  // It does less than planFetch: it does not tell the ends of the logs, and has no budget for a call.
+  const fetches = (task: keyof typeof FETCHES): Reads['calls'][typeof task] => {
+    const { partitions: width, maxBytes } = FETCHES[task]
+    const limits = { maxBytes, length: shape.length }
+    const call = synchronous((queries, i, answers) => {
+      for (let at = i * width; at < (i + 1) * width; at++) {
+        writeKey(start, queries.partitions[at], queries.offsets[at])
+        const plan = []
+        let sizeBytes = 0
+        for (const { key, value } of open) {
+          value.lastOffset = key
+          sizeBytes += value.sizeBytes
+          const end = queries.indexes[at] + plan.push(value)
+          if (sizeBytes >= maxBytes || end === shape.length) break
+        }
+        checkPlan(plan, queries, at, limits, answers)
+      }
+    })
+    return { [`a reused range for ${width} partitions`]: call }
+  }
   return peerReadsOf({
     lookup,
+    fetch: fetches('fetch'),
+    replay: fetches('replay'),
     list: { 'getRange of extents': list },
     sum: { 'getRange of sizes and times': sum },
   })

@@ -95,15 +95,35 @@ export async function runCaller(context: ScaleContext): Promise<void> {
   await context.measure(...judged(cases, () => timesLmdb(3, 1)))
 }
 
+/** Fetches of both sizes from random offsets, each in a comparison of its own. */
+async function measureFetches(
+  context: ScaleContext,
+  readers: readonly Reader[],
+  workload: string,
+  label: string,
+): Promise<void> {
+  for (const task of ['fetch', 'replay'] as const) {
+    await context.measure(...readers.flatMap(one => one.cases(workload, task, 'uniform', label)))
+  }
+}
+
+export async function runFetches(context: ScaleContext): Promise<void> {
+  const largest = context.shapes[context.shapes.length - 1]
+  await using readers = await context.readers.open(largest, [LMDB])
+  await measureFetches(context, readers, 'fetch', labelOf(largest))
+}
+
 export async function runLargeCache(context: ScaleContext): Promise<void> {
-  const { reference } = context
-  await using readers = await context.readers.open(reference, [LMDB], {
+  const largest = context.shapes[context.shapes.length - 1]
+  const label = labelOf(largest)
+  await using readers = await context.readers.open(largest, [LMDB], {
     blockCacheBytesMax: 512 * MIB,
   })
-  // A block has about 130 extents, so this asks for each block about ten times.
-  await readers[0].warmUp('uniform', (reference.partitions * reference.length) / 13)
-  const cases = readers.flatMap(one => one.cases('large-cache', 'lookup', 'uniform', 'all cached'))
+  // A block has about 500 extents, so this asks for each block about ten times.
+  await readers[0].warmUp('uniform', (largest.partitions * largest.length) / 50)
+  const cases = readers.flatMap(one => one.cases('large-cache', 'lookup', 'uniform', label))
   await context.measure(...judged(cases, () => timesLmdb(0.7, 0.3)))
+  await measureFetches(context, readers, 'large-cache', label)
 }
 
 /** lmdb's store is not rewritten: a deleted row leaves nothing in a B-tree that a seek passes. */

@@ -15,7 +15,7 @@ import { LMDB } from '../store/peers/peers.ts'
 import type { Shape } from './extents.ts'
 import { dataFilesOf } from './filled-stores.ts'
 import type { Pattern } from './queries.ts'
-import { BATCH, rowsOf, type Task } from './reads.ts'
+import { BATCH, rowsOf, type Task, widthOf } from './reads.ts'
 
 const PROGRAM = new URL('./run-reader.js', import.meta.url)
 /** The CPU time that a round of any store aims at. It spans several garbage collections. */
@@ -47,10 +47,8 @@ export interface Order {
   readonly task: Task
   readonly call: string
   readonly pattern: Pattern
-  /** Queries. For lookups it is a multiple of BATCH. */
+  /** Queries, or fetches. For lookups it is a multiple of BATCH. */
   readonly count: number
-  /** The details are then how much the process has grown since before it opened the store. */
-  readonly tellsMemory?: boolean
 }
 
 /** The first message of the process. */
@@ -126,7 +124,7 @@ export class Reader implements AsyncDisposable {
           trials.cpuMs += elapsedMs
         } while (!isCompiled(trials))
       }
-      const unit = rows === 1 ? 'lookups' : 'extents'
+      const unit = widthOf(task) > 1 ? 'fetches' : rows === 1 ? 'lookups' : 'extents'
       return { workload, store: this.store, call, variant: `${call}, ${label}`, unit, prepare, run }
     })
   }
@@ -138,12 +136,17 @@ export class Reader implements AsyncDisposable {
   footprint(workload: string, variant: string, folder: string = this.#settings.folder): Case {
     const { shape } = this.#settings
     const run = async (): Promise<Round> => {
-      const order = { task: 'lookup', pattern: 'uniform', count: BATCH, tellsMemory: true } as const
+      const order = { task: 'lookup', pattern: 'uniform', count: BATCH } as const
       const round = await this.#ask({ ...order, call: this.#calls.lookup[0] })
       const files = await Promise.all((await dataFilesOf(folder)).map(file => stat(file)))
       const bytes = sum(files.map(({ size }) => size))
       const each = bytes / (shape.partitions * shape.length)
-      const details = { ...round.details, 'MB on disk': bytes / 1e6, 'bytes an extent': each }
+      const memory = Object.entries(round.details ?? {}).filter(([name]) => /MB|mapped/.test(name))
+      const details = {
+        ...Object.fromEntries(memory),
+        'MB on disk': bytes / 1e6,
+        'bytes an extent': each,
+      }
       return { ...round, details }
     }
     return { workload, store: this.store, variant, roundCount: 1, run }
@@ -155,7 +158,8 @@ export class Reader implements AsyncDisposable {
   }
 
   async #ask(order: Order): Promise<Round> {
-    const child = await this.#childOf(order.call)
+    // Fetches use lmdb's first process, which has mapped the whole file in its warm-up.
+    const child = widthOf(order.task) > 1 ? this.#child : await this.#childOf(order.call)
     const { checked, hash, ...round } = await child.ask<SentRound>(order)
     return { ...round, answers: Answers.from(checked, hash) }
   }

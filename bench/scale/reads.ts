@@ -21,8 +21,16 @@ export const LOOKUPS = {
   one: 'findByOffset, one caller',
 } as const
 
-/** Find an extent by offset or by time, list LIST_ROWS extents, or walk a whole partition. */
-export type Task = 'lookup' | 'timestamp' | 'list' | 'sum'
+/** The partitions of a fetch and the budget of each, which is enough for about 4 and 35 extents. */
+export const FETCHES = {
+  fetch: { partitions: 10, maxBytes: 100_000 },
+  replay: { partitions: 50, maxBytes: 1024 * 1024 },
+} as const
+/** The default of Kafka's brokers, which no fetch here reaches. */
+const FETCH_BYTES_MAX = 55 * 1024 * 1024
+
+/** Find an extent by offset or by time, fetch, list LIST_ROWS extents, or walk a whole partition. */
+export type Task = 'lookup' | 'timestamp' | 'list' | 'sum' | keyof typeof FETCHES
 
 type Call = (queries: Queries, answers: Answers) => Promise<void>
 type Ask<T> = (queries: Queries, i: number, answers: Answers) => T
@@ -35,7 +43,28 @@ export interface Reads {
 }
 
 export function rowsOf(task: Task, { length }: Shape): number {
-  return { lookup: 1, timestamp: 1, list: Math.min(LIST_ROWS, length), sum: length }[task]
+  return task === 'list' ? Math.min(LIST_ROWS, length) : task === 'sum' ? length : 1
+}
+
+/** The queries that make one call. */
+export function widthOf(task: Task): number {
+  return task === 'fetch' || task === 'replay' ? FETCHES[task].partitions : 1
+}
+
+/** Checks that a plan begins at its query, and ends at its budget or at the end of the log. */
+export function checkPlan(
+  extents: readonly { baseOffset: number; sizeBytes: number }[],
+  { partitions, indexes }: Queries,
+  at: number,
+  { maxBytes, length }: { maxBytes: number; length: number },
+  answers: Answers,
+): void {
+  let sizeBytes = 0
+  for (const extent of extents) sizeBytes += extent.sizeBytes
+  const last = extents[extents.length - 1]
+  const end = indexes[at] + extents.length
+  const isFull = sizeBytes - last.sizeBytes < maxBytes && (sizeBytes >= maxBytes || end === length)
+  answers.expect(isFull ? last.baseOffset : -1, baseOffsetOf(partitions[at], end - 1))
 }
 
 export async function waymarkReads(
@@ -77,6 +106,8 @@ export async function waymarkReads(
       }),
     },
     sum: sums(store, shape),
+    fetch: fetches(store, shape, 'fetch'),
+    replay: fetches(store, shape, 'replay'),
   }
   return {
     calls,
@@ -106,6 +137,25 @@ function inColumns(store: Metastore, shape: Shape): Call {
       await setImmediate()
     }
   }
+}
+
+function fetches(store: Metastore, shape: Shape, task: keyof typeof FETCHES): Record<string, Call> {
+  const all = partitionsOf(shape.partitions).map(one => store.route(one))
+  const { partitions: width, maxBytes } = FETCHES[task]
+  const limits = { maxBytes, length: shape.length }
+  const ask: Ask<Promise<void>> = async (queries, i, answers) => {
+    const requests = []
+    for (let at = i * width; at < (i + 1) * width; at++) {
+      const topicPartition = all[queries.partitions[at]]
+      requests.push({ topicPartition, offset: queries.offsets[at], maxBytes })
+    }
+    const plans = await store.planFetch(requests, { maxBytes: FETCH_BYTES_MAX, awaitWrites: false })
+    for (const [n, plan] of plans.entries()) {
+      if (plan instanceof Error) throw plan
+      checkPlan(plan.extents, queries, i * width + n, limits, answers)
+    }
+  }
+  return { [`planFetch of ${width} partitions`]: awaited(BATCH, ask) }
 }
 
 /** The calls that read all extents of a partition, and return little. */
@@ -145,7 +195,7 @@ function sums(store: Metastore, shape: Shape): Record<string, Call> {
   }
 }
 
-/** All synchronous seeks of a peer. Only lmdb is compared in walks (lmdb-reads.ts). */
+/** All synchronous seeks of a peer. Only lmdb is compared in walks and fetches (lmdb-reads.ts). */
 export async function peerReads(name: string, folder: string): Promise<Reads> {
   const store = await loadPeer(name, true).open(folder)
   const key = newKey()
@@ -162,7 +212,7 @@ export async function peerReads(name: string, folder: string): Promise<Reads> {
 }
 
 export function peerReadsOf(own: Partial<Reads['calls']>): Reads {
-  const calls = { lookup: {}, timestamp: {}, list: {}, sum: {}, ...own }
+  const calls = { lookup: {}, timestamp: {}, list: {}, sum: {}, fetch: {}, replay: {}, ...own }
   return { calls, shardOf: () => 0, counts: async () => ({}) }
 }
 

@@ -10,7 +10,7 @@ import { cpuRound } from './cpu-round.ts'
 import { lmdbReads } from './lmdb-reads.ts'
 import { QuerySource } from './queries.ts'
 import type { CallNames, Order, ReaderSettings } from './reader.ts'
-import { peerReads, type Reads, rowsOf, waymarkReads } from './reads.ts'
+import { peerReads, type Reads, rowsOf, waymarkReads, widthOf } from './reads.ts'
 
 const STATUS_FILE = '/proc/self/status'
 
@@ -26,7 +26,7 @@ function openReads(): Reads | Promise<Reads> {
   return store === LMDB ? lmdbReads(folder, shape) : peerReads(store, folder)
 }
 
-/** In MB. Only Linux tells how much of the resident memory is mapped files. */
+/** In MB. A round tells how much it has grown since before the store was opened. Only Linux tells how much of the resident memory is mapped files. */
 function memory(): Record<string, number> {
   const resident = { 'resident MB': process.memoryUsage.rss() / 1e6 }
   if (!existsSync(STATUS_FILE)) return resident
@@ -34,19 +34,17 @@ function memory(): Record<string, number> {
   return { ...resident, 'of which mapped files': (kib * 1024) / 1e6 }
 }
 
-async function runRound({ task, call, pattern, count, tellsMemory }: Order): Promise<SentRound> {
+async function runRound({ task, call, pattern, count }: Order): Promise<SentRound> {
   const rows = rowsOf(task, shape)
-  const queries = source.next(pattern, count, rows)
+  const queries = { ...source.next(pattern, count * widthOf(task), rows), count }
   const answers = new Answers()
   const round = await counted(
     () => cpuRound(count * rows, () => reads.calls[task][call](queries, answers)),
     async () => (rows > 1 ? {} : { ...(await reads.counts()), ...ownReads() }),
   )
-  if (tellsMemory) {
-    const grown = Object.entries(memory()).map(([name, mb]) => [name, mb - memoryBefore[name]])
-    round.details = Object.fromEntries(grown)
-  }
-  return { ...round, checked: answers.checked, hash: answers.hash }
+  const grown = Object.entries(memory()).map(([name, mb]) => [name, mb - memoryBefore[name]])
+  const details = { ...round.details, ...Object.fromEntries(grown) }
+  return { ...round, details, checked: answers.checked, hash: answers.hash }
 }
 
 const names = Object.entries(reads.calls).map(([task, calls]) => [task, Object.keys(calls)])

@@ -39,7 +39,8 @@ const BY_SIZE = {
 // biome-ignore format: a table
 const OTHERS: Record<string, [title: string, run: (context: ScaleContext) => Promise<void>]> = {
   caller: ["Look up any offset with readPath 'caller', per CPU second", reads.runCaller],
-  'large-cache': ['The same with a block cache of 512 MiB', reads.runLargeCache],
+  fetch: ['Fetch from any offsets of the largest store, per CPU second', reads.runFetches],
+  'large-cache': ['Look up and fetch in it with a block cache of 512 MiB, per CPU second', reads.runLargeCache],
   rewritten: ['Look up behind truncated and replaced extents, per CPU second', reads.runRewritten],
   paged: ['Look up any offset with paged indexes, per CPU second', reads.runPaged],
   growth: ['Misses in the largest store against six million, per CPU second', reads.runGrowth],
@@ -83,7 +84,7 @@ export const suite = defineSuite({
     against: AGAINST_FLAG,
   },
   notes: `\`${INSTALL_PEERS}\` installs the peers. The first four workloads run for each of --sizes.
-The others that need a large store use one of ${REFERENCE_MILLIONS} million extents.
+fetch and large-cache use the largest of them, and the others that need a large store one of ${REFERENCE_MILLIONS} million extents.
 A million extents in all three stores take about 12 s of CPU time to fill, and 200 MB of disk.
 
 Examples:

@@ -16,10 +16,10 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { benchSmall, casesOf, targetsWithoutValue } from './bench-program.ts'
 
 const CASES = {
-  ...{ uniform: 8, hot: 8, sequential: 8, footprint: 2, caller: 4, 'large-cache': 4, growth: 8 },
+  ...{ uniform: 8, hot: 8, sequential: 8, footprint: 2, caller: 4, 'large-cache': 6, growth: 8 },
   ...{ 'hot-shard': 1, timestamps: 1, walks: 4, 'beside-commits': 5, 'beside-misses': 3 },
   ...{ partitions: 2, retention: 2, recovery: 1, sustained: 1, rewritten: 4, paged: 4 },
-  ...{ 'wide-objects': 1, 'steady-state': 1 },
+  ...{ 'wide-objects': 1, 'steady-state': 1, fetch: 2 },
 }
 
 test('the small mode runs every case, and a later run reuses the stores', async t => {
@@ -30,6 +30,9 @@ test('the small mode runs every case, and a later run reuses the stores', async 
   assert.deepEqual(casesOf(figures.filter(({ store }) => store === 'waymark')), CASES)
   for (const { variant, checked, median } of figures) {
     assert.ok(checked > 0 && median > 0 && Number.isFinite(median), variant)
+  }
+  for (const { details = {}, variant } of figures.filter(one => /fetch|large/.test(one.workload))) {
+    assert.ok('resident MB' in details, variant)
   }
   const targets = figures.flatMap(figure => figure.targets ?? [])
   assert.equal(targets.length, 30)

@@ -21,7 +21,7 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { benchSmall, casesOf, type Results, targetsWithoutValue } from './bench-program.ts'
 
 const CASES = {
-  ...{ 'lookup-memtable': 11, 'lookup-table': 11, get: 8, miss: 8, scan10: 4, scan100: 4 },
+  ...{ 'lookup-memtable': 11, 'lookup-table': 11, get: 8, miss: 8, scan10: 6, scan100: 6 },
   ...{ 'lookup-under-writes': 2, load: 4, flush: 4, recover: 1, put: 8, commit: 12 },
   ...{ 'commit-cpu': 4, threads: 7, 'cluster-commit': 5, 'cluster-read': 4, failover: 1 },
   ...{ idle: 2, disaster: 2, restore: 3 },

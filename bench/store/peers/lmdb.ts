@@ -11,7 +11,7 @@ interface Codecs<K, V> {
 interface Lmdb<K, V> {
   getBinary(key: Buffer): Buffer | undefined
   getBinaryFast(key: Buffer): Buffer | undefined
-  getRange(options: { start: Buffer; limit: number }): Iterable<{ key: K; value: V }>
+  getRange(options: { start: Buffer; limit?: number }): Iterable<{ key: K; value: V }>
   putSync(key: Buffer, value: Buffer): void
   transactionSync(run: () => void): void
   /** Transactions that are begun in one turn of the event loop share a sync. */
@@ -40,6 +40,12 @@ export function openLmdb<K, V>(
   })
 }
 
+/** A second handle of the same file, whose rows stay valid as those of Waymark's scan() do. */
+function openCopying(require: NodeJS.Require, directory: string): Lmdb<Uint8Array, Uint8Array> {
+  const settings = { noSync: true, compression: false, encoding: 'binary', keyEncoding: 'binary' }
+  return require('lmdb').open({ path: join(directory, 'lmdb'), ...settings })
+}
+
 export function lmdb(require: NodeJS.Require): Omit<Contender, 'name' | 'version'> {
   // A binding that cannot be loaded must fail here, where the set-up lists it as missing.
   require('lmdb')
@@ -47,7 +53,9 @@ export function lmdb(require: NodeJS.Require): Omit<Contender, 'name' | 'version
     settings: 'noSync, keyEncoder and encoder, transactionSync a batch; durable: transaction',
     blocks: isDurable => !isDurable,
     open: async (directory, isDurable = false) =>
-      storeOf(openLmdb(require, directory, IN_PLACE, isDurable), isDurable),
+      storeOf(openLmdb(require, directory, IN_PLACE, isDurable), isDurable, () =>
+        openCopying(require, directory),
+      ),
   }
 }
 
@@ -56,7 +64,12 @@ function firstOf(range: Iterable<{ value: Uint8Array }>): Value {
   return undefined
 }
 
-function storeOf(db: Lmdb<number, Uint8Array>, isDurable: boolean): KeyValueStore {
+function storeOf(
+  db: Lmdb<number, Uint8Array>,
+  isDurable: boolean,
+  open: () => Lmdb<Uint8Array, Uint8Array>,
+): KeyValueStore {
+  let copying: Lmdb<Uint8Array, Uint8Array> | undefined
   // A range reads its start anew whenever it is iterated.
   const bounds: { start: Buffer; limit: number } = { start: Buffer.alloc(1), limit: 1 }
   const reused = db.getRange(bounds)
@@ -77,7 +90,7 @@ function storeOf(db: Lmdb<number, Uint8Array>, isDurable: boolean): KeyValueStor
     ],
     scans: () => [
       {
-        variant: 'getRange',
+        variant: 'getRange, lent rows',
         now: (start, limit) => {
           let rows = 0
           for (const { value } of db.getRange({ start, limit })) {
@@ -85,6 +98,19 @@ function storeOf(db: Lmdb<number, Uint8Array>, isDurable: boolean): KeyValueStor
             if (++rows === limit) return { rows, last: value }
           }
           return { rows, last: undefined }
+        },
+      },
+      {
+        variant: 'getRange, copied rows',
+        now: (start, limit) => {
+          copying ??= open()
+          let rows = 0
+          let last: Value
+          for (const { value } of copying.getRange({ start, limit })) {
+            last = value
+            rows++
+          }
+          return { rows, last }
         },
       },
     ],
@@ -95,6 +121,9 @@ function storeOf(db: Lmdb<number, Uint8Array>, isDurable: boolean): KeyValueStor
       return isDurable ? db.transaction(put) : db.transactionSync(put)
     },
     settle: async () => {},
-    close: () => db.close(),
+    async close() {
+      await copying?.close()
+      await db.close()
+    },
   }
 }

@@ -1,7 +1,7 @@
 /** Waymark as a key-value store among the others: records() of one topic partition. */
 import type { Metastore } from '../../../src/index.ts'
 import { openStore } from '../support/stores.ts'
-import { CACHE_BYTES, type KeyValueStore, type Value } from './key-value-store.ts'
+import { CACHE_BYTES, type KeyValueStore, type Scan, type Value } from './key-value-store.ts'
 
 const AT = { topicId: 'be9c4ba0-0000-4000-8000-000000000000', partition: 0 }
 
@@ -10,6 +10,17 @@ export async function openWaymarkPartition(directory: string): Promise<KeyValueS
     ...{ shards: 1, durability: 'os', blockCacheBytesMax: CACHE_BYTES },
   })
   const records = metastore.records('bench')
+  const visits: Scan = {
+    variant: 'records: visit, lent rows',
+    later: async (gte, limit) => {
+      let rows = 0
+      let last: Value
+      await records.visit(AT, { gte, limit }, row => {
+        if (++rows === limit) last = row.value().slice()
+      })
+      return { rows, last }
+    },
+  }
   return {
     seeks: () => [],
     gets: () => [
@@ -29,6 +40,8 @@ export async function openWaymarkPartition(directory: string): Promise<KeyValueS
           return { rows, last }
         },
       },
+      // An earlier build of --against has no visit().
+      ...('visit' in records ? [visits] : []),
     ],
     putBatch: rows =>
       records.batch(
