@@ -59,7 +59,9 @@ function visitPage(
     const result = visitor(page)
     if (result === false) return 0
     if (result instanceof Promise) {
-      throw invalidRequest('visitor must not return a promise, because its row is only lent: use scan()')
+      throw invalidRequest(
+        'visitor must not return a promise, because its row is only lent: use scan()',
+      )
     }
   }
   return page.isEnd ? 0 : left

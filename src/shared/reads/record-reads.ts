@@ -87,7 +87,9 @@ export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
     page.reset()
     const only = args.reverse ? undefined : view.onlyMemtableOf(args.place)
     const isEnd =
-      only === undefined ? scanMerged(view, args, page) : scanRecordList(only, view.sequence, args, page)
+      only === undefined
+        ? scanMerged(view, args, page)
+        : scanRecordList(only, view.sequence, args, page)
     const bytes = page === scratch ? copyOfPart(page.dataView, 0, page.length) : page.view()
     return new RecordPage(bytes, isEnd)
   },

@@ -97,7 +97,7 @@ function planOf(log: Log, offset: number, maxBytes: number): Log {
   return { ...log, extents }
 }
 
-test('plans are those of plain loops, in any history and at any snapshot', () => {
+test('plans are those of plain loops, and lists those of the merge, in any history and at any snapshot', () => {
   for (const seed of seeds(seedCount('WAYMARK_PROPERTY_RUNS', 12))) {
     const dice = new Dice(seed)
     const tree = new Tree({ ...LAYOUTS[seed % LAYOUTS.length], blockBytes: 4000 })
@@ -121,6 +121,17 @@ test('plans are those of plain loops, in any history and at any snapshot', () =>
         const query = { place, offset, maxBytes, call }
         const { plans } = runRead(tree.view(sequence), 'planFetch', [query])
         assert.deepEqual(plans, [planOf(log, offset, maxBytes)], `seed ${seed} at ${sequence}`)
+        if (log.extents.length === 0) continue
+        const minOffset = dice.below(log.nextOffset + 2)
+        const list = {
+          ...{ tp: place.tp, minOffset, maxOffset: minOffset + dice.pick([0, 30, 1e9]) },
+          ...{ limit: dice.pick([1, 3, 100]), reverse: false, includeObject: dice.chance(50) },
+        }
+        assert.deepEqual(
+          runRead(tree.view(sequence), 'listExtents', { ...list, place }),
+          runRead(tree.view(sequence), 'listExtents', list),
+          `seed ${seed} at ${sequence}`,
+        )
       }
     }
   }
@@ -143,7 +154,7 @@ test('the ends of a log are searched once, while only appends follow', t => {
   assert.equal(searches.callCount(), 1)
 })
 
-test('a backlog takes two lookups for each pack', t => {
+test('a backlog takes its packs from the directory, without a search', t => {
   const dice = new Dice(1)
   const tree = new Tree({ version: 7, packRows: { min: 2, max: 20 } })
   const log = appended(EMPTY_LOG, dice, idsOf(dice, 200))
@@ -153,7 +164,7 @@ test('a backlog takes two lookups for each pack', t => {
   const lookups = t.mock.method(TableSearch.prototype, 'run').mock
   const query = { place: new ExtentsPlace(tpOf(0)), offset: 0, maxBytes: call.maxBytes, call }
   assert.deepEqual(runRead(tree.view(), 'planFetch', [query]).plans, [log])
-  assert.equal(lookups.callCount(), 20)
+  assert.equal(lookups.callCount(), 0)
 })
 
 test('a walk takes from a newer pack only what its lookup has shown', () => {
@@ -179,4 +190,18 @@ test('a walk takes from a newer pack only what its lookup has shown', () => {
     const query = { place: new ExtentsPlace(tpOf(0)), offset: 0, maxBytes: call.maxBytes, call }
     assert.deepEqual(runRead(tree.view(), 'planFetch', [query]).plans, [log])
   }
+})
+
+test('a run ends where the log of its snapshot ends', () => {
+  const dice = new Dice(1)
+  const tree = new Tree({ version: 7, packRows: { min: 2, max: 20 } })
+  const first = appended(EMPTY_LOG, dice, idsOf(dice, 50))
+  tree.write(0, () => first)
+  tree.write(0, () => appended(first, dice, idsOf(dice, 50)))
+  tree.freeze()
+  tree.flush()
+  const place = new ExtentsPlace(tpOf(0))
+  const query = { tp: place.tp, place, minOffset: 0, maxOffset: 2 ** 40, limit: 1000 }
+  const list = { ...query, reverse: false, includeObject: false }
+  assert.equal(runRead(tree.view(1), 'listExtents', list).extents.length, 50)
 })
