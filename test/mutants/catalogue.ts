@@ -28,6 +28,7 @@ import { PROGRESS_MUTANTS } from './rules/progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { RETIREMENT_MUTANTS } from './rules/retirements.ts'
+import { RUN_MUTANTS } from './rules/runs.ts'
 import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
@@ -59,6 +60,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
   ...PLAN_MUTANTS,
+  ...RUN_MUTANTS,
   ...BROKER_CONFIRMATION_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
