@@ -228,9 +228,9 @@ export class RecordStore {
   }
 
   /**
-   * As scan(), but calls `visitor` for each row, and makes no object for it. That is the fastest way
-   * to read many rows. The row is only lent: it is valid until the visitor returns, which therefore
-   * must not be async. The visit ends when the visitor returns false, or throws.
+   * As scan(), but calls `visitor` for each row, and makes no object for it. That is the fastest
+   * way to read many rows. The row is only lent: it is valid until the visitor returns, which
+   * therefore must not be async. The visit ends when the visitor returns false, or throws.
    */
   async visit(
     tp: TopicPartition,

@@ -115,7 +115,7 @@ export class LoadRing {
     return Atomics.load(this.#words, wordsOf(load) + OUTCOME)
   }
 
-  /** The block or whole pack of a load that has succeeded; valid until its room gets another request. */
+  /** The block or whole pack that was loaded; valid until its room gets another request. */
   blockOf(load: number): Uint8Array {
     const start = this.#roomOf(load)
     const at = wordsOf(load)

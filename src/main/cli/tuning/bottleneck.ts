@@ -1,7 +1,7 @@
 /** Names what has limited a trial. The verdict is a function of the measured figures alone. */
 
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
-import { bytesText, countText, durationText, plural } from '../../base/units.ts'
+import { countText, durationText, plural } from '../../base/units.ts'
 import { MORE_SHARDS } from '../../bootstrap/shard-count.ts'
 import { blockCacheBytesFor } from './cache-size.ts'
 import { sum } from './latencies.ts'
@@ -234,7 +234,7 @@ function blockCache(node: NodeFigures, { cache }: Measured): Found | false {
   const sizeBytes = blockCacheBytesFor(cache?.extents ?? 0)
   const size =
     cache !== undefined && sizeBytes > cache.bytesMax
-      ? `: ${bytesText(sizeBytes)} hold ${countText(cache.extents)} extents of steady partitions`
+      ? `: ${sizeBytes / 2 ** 20} MiB hold ${countText(cache.extents)} extents of steady partitions`
       : ''
   return { part: 'block cache', weight, figure, advice: `Raise blockCacheBytesMax${size}.` }
 }
