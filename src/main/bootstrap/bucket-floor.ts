@@ -66,7 +66,7 @@ export class BucketFloor {
         `a majority of the members has lost committed writes: of shard ${shard.number}, the ` +
         `bucket has ${lack}. Were their disks set back to snapshots, or did they lose power with ` +
         'durability \'os\'? Stop all nodes, and run "waymark restore" with empty dataDirs and a ' +
-        'new clusterId'
+        'new clusterId. For brokers, the command is "waymark-broker restore"'
       this.#onBelow(conflict(text))
       return false
     }

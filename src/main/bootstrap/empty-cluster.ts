@@ -33,7 +33,7 @@ export async function warnOfEmptyCluster(
     `this node creates the empty cluster ${clusterId}, and ${storeName(objectStore)} already has ` +
     `cluster ${named}. If you expect that cluster's data, stop all nodes and mount their old ` +
     'dataDirs. If those are lost, run "waymark restore --from" with its id, an empty dataDir and ' +
-    'a new clusterId'
+    'a new clusterId. For brokers, the command is "waymark-broker restore"'
   logger.warn({ clusterId, clusterIds: others }, text)
   return text
 }

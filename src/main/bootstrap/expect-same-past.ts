@@ -104,7 +104,7 @@ async function expectSameShards(
     throw conflict(
       `${store} has lost its newest objects: dataDir ${path} needs ${keys[missing]} of shard ` +
         `${shard}, which is not there. Is it an older copy of the bucket? ${COPY_AGAIN}. If the ` +
-        'original is lost, "waymark restore" makes a new cluster from this copy',
+        'original is lost, restore a new cluster from this copy',
     )
   }
 }

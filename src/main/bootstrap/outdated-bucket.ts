@@ -46,10 +46,11 @@ export async function missingLastPut(
   if (hasNote && claim !== null && !claim.isClosed) {
     return `the last shutdown of node ${nodeId}`
   }
+  // An object that cannot be read says nothing, and must not keep the other shards from opening.
   const missing = await Promise.all([
     unlessNamed(io, manifestOfKey(lastManifest ?? '')),
     firstMissing(io, lastTail === undefined ? [] : [lastTail]),
-  ])
+  ]).catch(() => [])
   return missing[0] ?? missing[1]
 }
 
@@ -86,11 +87,16 @@ export async function findLoss(
   }
   const kept = past.latest.filter(batch => isKept(batch, past, found))
   const keys = usedObjects(kept, isOlder ? OBJECTS_MAX : 1)
-  const missing = await firstMissing(io, keys)
+  const missing = await firstMissing(io, keys).catch(error => {
+    // Without a sign of an older bucket, an object that cannot be read is no reason to stay down.
+    if (isOlder) throw error
+    return undefined
+  })
   if (missing === undefined || isOlder) return missing
   // A program may keep its objects elsewhere. Then the bucket lacks the earlier ones too.
   const earlier = usedObjects(past.earlier, 2).find(key => key !== missing)
-  return earlier && (await firstMissing(io, [earlier])) === undefined ? missing : undefined
+  if (earlier === undefined) return undefined
+  return (await firstMissing(io, [earlier]).catch(() => earlier)) ? undefined : missing
 }
 
 /**
@@ -106,6 +112,12 @@ function isKept(
   const { manifest } = past.shards[shard]
   if (lastSequenceOf(bytes) <= (manifest?.lastSequence ?? 0)) return false
   return committed === null || (committed.epoch <= term && isReached(manifest, committed))
+}
+
+/** If not, a copy from before these batches lacks nothing that the log cannot put back. */
+export function namesObjects(batches: readonly Uint8Array[]): boolean {
+  for (const { key } of batchRows(batches)) if (key[0] === ROW_TYPE.object) return true
+  return false
 }
 
 /** The keys of the first `count` objects that these batches commit. */

@@ -86,6 +86,8 @@ interface Put extends Reach {
   readonly first: number
   /** Bytes of the object; 0: there were no rows; null: the object before it is gone. */
   readonly sizeBytes: number | null
+  /** Unless an I/O thread has read them. */
+  readonly batches?: readonly Uint8Array[]
 }
 
 export class TailShipper {
@@ -224,7 +226,7 @@ export class TailShipper {
       this.#previous = { ...this.#origin, first, last: sequence }
       // An object that a flush has overtaken is garbage already.
       const isNeeded = sequence > this.#committer.announcedSequence
-      if (isNeeded) this.#context.claim.noteTail?.(tailKey(this.#previous))
+      if (isNeeded) this.#context.claim.noteTail?.(tailKey(this.#previous), put.batches)
     }
     // Meanwhile a flush may have passed these positions.
     this.#index = Math.max(this.#index, index)
@@ -270,7 +272,7 @@ export class TailShipper {
       ...{ type: 'putTail', ...this.#settings(goal), batches: packBatches(batches) },
       name: { ...this.#origin, first, last: sequence },
     })
-    return { index, first, sequence, sizeBytes }
+    return { index, first, sequence, sizeBytes, batches }
   }
 
   /** Reads the rows after #sequence from the log, as many as one object takes. */

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TestBucket } from '../../support/test-bucket.ts'
-import { keysOf, put, ShortRuns } from '../short-runs.ts'
+import { keysOf, put, ShortRuns, TP } from '../short-runs.ts'
 import { addObject, NODES, SlipSite } from './slip-site.ts'
 
 const ENDS = { 'a shutdown': false, 'a crash': true }
@@ -129,6 +129,7 @@ test('a copy that lacks only what the log has opens with a warning', async t => 
   const store = await runs.open()
   const objectStore = await runs.bucket.copy()
   await put(store, 'a')
+  await store.objectBuilder().objectFor(TP)
   await store.close()
   assert.deepEqual(await keysOf(await runs.open({ objectStore })), ['a'])
   assert.match(String(runs.warnings.map(({ text }) => text)), /lacks shard\/.*\/tail\/.*validate/)
