@@ -5,6 +5,7 @@ import { ACCESS_MUTANTS } from './rules/access.ts'
 import { APPEND_MUTANTS } from './rules/appends.ts'
 import { BROKER_CONFIRMATION_MUTANTS } from './rules/broker-confirmations.ts'
 import { BUCKET_SAFETY_MUTANTS } from './rules/bucket-safety.ts'
+import { BUCKET_WITNESS_MUTANTS } from './rules/bucket-witness.ts'
 import { BULK_ROW_MUTANTS } from './rules/bulk-rows.ts'
 import { CHAINED_FAULT_MUTANTS } from './rules/chained-faults.ts'
 import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
@@ -44,6 +45,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...SYNC_MUTANTS,
   ...DURABILITY_MUTANTS,
   ...FENCING_MUTANTS,
+  ...BUCKET_WITNESS_MUTANTS,
   ...THREAD_MUTANTS,
   ...FOLLOWER_READ_MUTANTS,
   ...DELETION_MUTANTS,
