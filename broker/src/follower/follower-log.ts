@@ -10,7 +10,7 @@ import { inTime, STALL_MS } from './in-time.ts'
 const NO_TERM = -1
 
 export class FollowerLog extends ExtentLog {
-  /** Extents from this offset on are new: see whole-objects.ts. */
+  /** Extents from this offset on are new: see worthOf() in log/read/backlog.ts. */
   newFrom = 0
   readonly stallMs: number = STALL_MS
   /** Resolves when the log has its offsets. undefined: it has them. */

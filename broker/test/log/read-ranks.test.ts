@@ -8,8 +8,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore, Priority } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
 import { until } from '../../../test/support/until.ts'
+import { Attempt } from '../../src/log/read/attempt.ts'
 import { ReadQueue, type Room, type Turn } from '../../src/log/read/read-queue.ts'
-import { Allowance, type Rank } from '../../src/log/read/read-rank.ts'
+import type { Rank } from '../../src/log/read/read-rank.ts'
 import { sharesOf } from '../../src/memory/shares.ts'
 import { clientMemoryOf } from '../../src/network/client-memory.ts'
 import { RequestRoom } from '../../src/network/request-room.ts'
@@ -164,8 +165,12 @@ test('beside consumers of new records a backlog starts slowly, and leaves a quar
 })
 
 test('a wide fetch fills no urgent rank', () => {
-  const allowance = new Allowance()
+  const gets = { later: Infinity, first: Infinity }
+  const limits = { sizeBytes: Infinity, newBytes: 0, gets, newPlaces: 12 }
+  const attempt = new Attempt(limits, {})
   const granted = (rank: Rank): number =>
-    Array.from({ length: 1000 }).filter(() => allowance.grant(rank, MIB) === rank).length
+    Array.from({ length: 1000 }).filter(
+      () => attempt.spend(MIB, rank === 'new', rank === 'first') === rank,
+    ).length
   assert.deepEqual([granted('new'), granted('first')], [12, 4])
 })

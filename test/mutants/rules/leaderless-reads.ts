@@ -66,7 +66,7 @@ export const LEADERLESS_READ_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a deleted object resets no consumer',
-    file: 'broker/src/leaderless/fetch/extent-loader.ts',
+    file: 'broker/src/leaderless/fetch/batch-loader.ts',
     find: 'ERROR.KAFKA_STORAGE_ERROR',
     replacement: 'ERROR.OFFSET_OUT_OF_RANGE',
     test: [FETCH, 'not a deleted object'],

@@ -9,14 +9,14 @@
 import type { ExtentLocation, FetchPlan, FetchRequest, PartitionRoute } from 'waymark'
 import type { Walk } from '../../base/in-slices.ts'
 import { cutBatches, itemsOfRun } from '../../log/producers/stored-batches.ts'
+import type { Wanted } from '../../log/read/attempt.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { int64At } from '../../protocol/record-batch.ts'
 import { keyOf } from '../../upkeep/parts.ts'
 import { asKafkaError, failureOf, type LogParts } from '../parts.ts'
 import { sliceOf } from '../stored-batches.ts'
 import type { LogFetchResult } from '../types.ts'
-import type { Wanted } from './attempt.ts'
-import type { Step } from './read-ahead.ts'
+import type { ServedStep } from './ahead-plans.ts'
 
 /** A request that the store accepts, and its place in the call. */
 export interface Query extends Required<FetchRequest> {
@@ -34,7 +34,7 @@ export function failedFetch<R>(error: unknown, pack: Pack<R>): LogFetchResult<R>
 export class FetchResponse<R> {
   readonly results: LogFetchResult<R>[]
   /** The partitions that were served from the bucket, and have more. */
-  readonly steps: Step[] = []
+  readonly steps: ServedStep[] = []
   sizeBytes = 0
   hasError = false
   /** A batch did not fit into the call's budget. */
@@ -120,7 +120,7 @@ export class FetchResponse<R> {
       nextOffset = extent.lastOffset + 1
     }
     if (sizeBytes === 0 || extentBytes === 0 || nextOffset === end) return
-    this.steps.push({ topicPartition, offset, nextOffset, sizeBytes, extentBytes })
+    this.steps.push({ topicPartition, offset, nextOffset, servedBytes: sizeBytes, extentBytes })
   }
 
   /** The first batches that fit. Unlike the call, a partition may exceed its budget by a batch. */

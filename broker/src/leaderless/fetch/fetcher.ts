@@ -9,21 +9,21 @@
 import { type FetchPlan, type FetchRequest, MetastoreError } from 'waymark'
 import { checkFields, checkNumber, checkObject, clock, show } from 'waymark/internal'
 import { inTurns, type Walk } from '../../base/in-slices.ts'
+import { RecentMap } from '../../base/recent-map.ts'
 import { TURNS } from '../../base/turns.ts'
+import { type Attempt, Wanted } from '../../log/read/attempt.ts'
 import { arrivalOf, PATIENCE_MS } from '../../log/read/piece.ts'
 import { NEW_EXTENTS } from '../../log/read/read-rank.ts'
 import { KAFKA_ERRORS } from '../../protocol/error-names.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { keyOf } from '../../upkeep/parts.ts'
-import { RecentMap } from '../collections.ts'
 import { withOwnSignal } from '../own-signal.ts'
 import { invalid, isWritable, type LogParts, MIB, routeOf } from '../parts.ts'
 import type { LogFetchOptions, LogFetchResult } from '../types.ts'
-import { type Attempt, Wanted } from './attempt.ts'
-import { inOwnTurn } from './extent-loader.ts'
+import { AheadPlans } from './ahead-plans.ts'
+import { inOwnTurn } from './batch-loader.ts'
 import { FetchResponse, type Pack, type Query } from './fetch-response.ts'
 import { LargePlans, type Plans } from './large-plans.ts'
-import { ReadAhead } from './read-ahead.ts'
 
 export { failedFetch, type Pack } from './fetch-response.ts'
 
@@ -45,7 +45,7 @@ type Asked = readonly Required<FetchRequest>[]
 
 export class Fetcher {
   readonly #parts: LogParts
-  readonly #ahead: ReadAhead
+  readonly #ahead: AheadPlans
   readonly #largePlans = new LargePlans()
   /** By partition: the end that a fetch has reached last, and when. */
   readonly #ends = new RecentMap<{ offset: number; atMs: number }>(FOLLOWED_KEPT)
@@ -53,7 +53,7 @@ export class Fetcher {
 
   constructor(parts: LogParts) {
     this.#parts = parts
-    this.#ahead = new ReadAhead(parts)
+    this.#ahead = new AheadPlans(parts)
   }
 
   /** Ends all fetches. */
@@ -91,7 +91,7 @@ export class Fetcher {
     // A caller without a wait may take an empty result for the log's end.
     const endMs = budgets.waitMs === 0 ? Infinity : clock.monotonicMs() + budgets.waitMs
     const queries = await inOwnTurn(this.#routing(response, asked))
-    let attempt = loader.newAttempt(signal)
+    let attempt = loader.newAttempt({ signal })
     let previous = attempt
     try {
       const first = response.hasError ? withoutWait(budgets.maxBytes) : budgets
@@ -102,7 +102,7 @@ export class Fetcher {
         await arrivalOf('any', late, Math.min(endMs, clock.monotonicMs() + PATIENCE_MS), signal)
         signal.throwIfAborted()
         previous = attempt
-        attempt = loader.newAttempt(signal, late)
+        attempt = loader.newAttempt({ signal, previous: late })
         await this.#fill(response, attempt, queries, withoutWait(budgets.maxBytes))
       }
     } finally {

@@ -4,7 +4,7 @@ import { PieceCache } from '../../log/read/piece-cache.ts'
 import type { BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { Observer } from '../observer.ts'
-import { ExtentLoader } from './extent-loader.ts'
+import { BatchLoader } from './batch-loader.ts'
 
 /** GETs have as much memory as the cache, and at least this much. */
 const ROOM_BYTES_MIN = 32 * 1024 * 1024
@@ -15,7 +15,7 @@ const FETCH_SHARE = 2 / 8
 
 export interface ReadParts {
   readonly cache: PieceCache
-  readonly loader: ExtentLoader
+  readonly loader: BatchLoader
 }
 
 interface ReadSetup {
@@ -36,5 +36,5 @@ export function newReadParts(setup: ReadSetup, buffers: BufferPool): ReadParts {
   closing.addEventListener('abort', () =>
     cache.close(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the log is closed')),
   )
-  return { cache, loader: new ExtentLoader(cache, observer, roomBytes * FETCH_SHARE) }
+  return { cache, loader: new BatchLoader(cache, observer, roomBytes * FETCH_SHARE) }
 }

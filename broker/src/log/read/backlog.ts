@@ -1,28 +1,25 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
-import type { ExtentLocation } from 'waymark'
+import type { ExtentLocation, TopicPartition } from 'waymark'
 import { type Pace, STEP_ITEMS, type Walk } from '../../base/in-slices.ts'
-import type { BufferCounter, BufferPool } from '../../memory/buffer-pool.ts'
+import type { BufferCounter } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { cutBatches, itemsOfRun, offsetAfter, type Run } from '../producers/stored-batches.ts'
+import { type Attempt, Wanted } from './attempt.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { arrivalOf, type Piece } from './piece.ts'
-import type { PieceCache } from './piece-cache.ts'
-import { isNearEnd, NEW_EXTENTS, type Rank } from './read-rank.ts'
+import { isNearEnd, NEW_EXTENTS } from './read-rank.ts'
 import { OWN_REPLICA, type ReadableLog } from './readable-log.ts'
 
-export interface PlannedExtent {
-  readonly extent: ExtentLocation
-  /** undefined: it is not in the cache, and no read of it has begun. */
-  piece: Piece | undefined
-}
+/** A follower reads an old object whole if it has at most so many times the wanted bytes. */
+const WASTE_RATIO_MAX = 16
 
 export interface PlanLimits {
   readonly sizeBytes: number
   readonly extents: number
   /** The most extents that have yet to come from the bucket. */
   readonly missing: number
-  /** A plan ends at a GET that has taken longer, and does not count its bytes. */
-  readonly patienceMs?: number
+  /** The partition's place in its fetch, from 0 to below 1. */
+  readonly rank: number
   /** All plans of a fetch share it. */
   readonly pace: Pace
 }
@@ -30,51 +27,63 @@ export interface PlanLimits {
 export class Backlog {
   readonly log: ReadableLog
   readonly offset: number
-  readonly planned: PlannedExtent[] = []
+  readonly planned: Wanted[] = []
+  readonly attempt: Attempt
   /** About the bytes of the planned extents, from `offset` on. */
   plannedBytes = 0
   /** The bytes that read() has returned, and the offset after them. */
   servedBytes = 0
   nextOffset: number
-  /** The fetch has waited for the bucket. */
-  hasWaited = false
   /** The piece with the first batch, if the fetch has not waited until its GET has ended. */
   late: Piece | undefined
-  /** `late` of the same fetch's previous attempt. If its GET has failed, it is not repeated. */
-  previous: Piece | undefined
-  /** The pieces that loadFirst() has needed, each of which it uses once more. */
-  readonly #needed: Piece[] = []
   readonly #reader: ExtentReader
-  readonly #buffers: BufferPool
   /** Set by loadFirst(). */
   #first: Run | KafkaError | undefined
   /** The planned extents before this one are served. */
   #nextIndex = 0
 
-  constructor(log: ReadableLog, offset: number, reader: ExtentReader, buffers: BufferPool) {
+  constructor(log: ReadableLog, offset: number, attempt: Attempt, reader: ExtentReader) {
     this.log = log
     this.offset = offset
     this.nextOffset = offset
+    this.attempt = attempt
     this.#reader = reader
-    this.#buffers = buffers
+  }
+
+  get topicPartition(): TopicPartition {
+    return this.log.handle
+  }
+
+  /** Only the bucket has the records at `nextOffset`. */
+  get hasMore(): boolean {
+    return this.nextOffset < tailOf(this.log)
+  }
+
+  /** The fetch has waited for the bucket. */
+  get hasWaited(): boolean {
+    return this.planned.some(({ isMiss, piece }) => isMiss && piece !== undefined)
   }
 
   /**
-   * Lists extents until a limit or the tail is reached. Never rejects.
+   * Lists extents until a limit, the tail or an overdue GET, which adds no bytes. Never rejects.
    * @param first the extent of `offset`, if the caller has looked it up
    */
-  async plan(pieces: PieceCache, limits: PlanLimits, first?: ExtentLocation): Promise<void> {
+  async plan(limits: PlanLimits, first?: ExtentLocation): Promise<void> {
     const { log, planned } = this
     let missing = 0
     for (let offset = this.offset, extent = first; ; extent = undefined) {
       const pause = limits.pace.after()
       if (pause !== undefined) await pause
-      if (extent === undefined && offset >= (log.tail.baseOffset ?? log.committed)) return
+      if (extent === undefined && offset >= tailOf(log)) return
       extent ??= extentInMemory(log, offset) ?? (await extentFromBucket(log, offset))
       if (extent === undefined || extent.baseOffset > offset) return
-      const piece = this.#failedPieceOf(extent) ?? pieces.find(extent)
-      planned.push({ extent, piece })
-      if (piece?.isOverdue(limits.patienceMs ?? Number.POSITIVE_INFINITY)) return
+      const isNew = planned.length < NEW_EXTENTS && isNearEnd(log, planned[0]?.extent ?? extent)
+      const wanted = new Wanted(extent, planned.length + limits.rank, isNew)
+      wanted.topicPartition = log.handle
+      wanted.worthBytes = worthOf(log, extent)
+      planned.push(wanted)
+      const piece = this.#reader.pieces.find(extent, 0)
+      if (piece?.isOverdue(this.attempt.patienceMs)) return
       if (piece?.bytes === undefined) missing++
       const { baseOffset, lastOffset, sizeBytes } = extent
       this.plannedBytes += (sizeBytes * (lastOffset + 1 - offset)) / (lastOffset + 1 - baseOffset)
@@ -94,21 +103,19 @@ export class Backlog {
     if (first?.piece === undefined) return
     try {
       const { log } = this
-      first.piece.users++
-      let run = await this.#load(first.extent, first.piece, dueMs)
+      let run = await this.#load(first, dueMs)
       while (run !== undefined && this.#endsInHole(run)) {
         this.nextOffset = run.lastOffset + 1
-        if (this.nextOffset >= (log.tail.baseOffset ?? log.committed)) break
+        if (!this.hasMore) break
         const extent = await extentFromBucket(log, this.nextOffset)
         // The consumer asks again, and is then told that the records are deleted, or what fails.
         if (extent === undefined || extent.baseOffset > this.nextOffset) {
           throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, 'the records after a hole were not found')
         }
         const known = this.planned.find(one => one.extent.baseOffset === extent.baseOffset)
-        const piece = known?.extent.objectId === extent.objectId ? known.piece : undefined
-        if (piece !== undefined) piece.users++
-        const next = piece ?? this.#failedPieceOf(extent) ?? this.#reader.pieceOf(log, extent)
-        run = await this.#load(extent, next, dueMs)
+        const next = known?.extent.objectId === extent.objectId ? known : new Wanted(extent)
+        if (next !== known) this.planned.push(next)
+        run = await this.#load(next, dueMs)
       }
       this.#first ??= run
     } catch (error) {
@@ -116,46 +123,28 @@ export class Backlog {
     }
   }
 
-  async #load(
-    extent: ExtentLocation,
-    piece: Piece,
-    dueMs: ((piece: Piece) => number) | undefined,
-  ): Promise<Run | undefined> {
-    this.#needed.push(piece)
+  async #load(one: Wanted, dueMs?: (piece: Piece) => number): Promise<Run | undefined> {
+    const { extent } = one
+    one.piece ??= this.attempt.failedIn(extent.objectId) ?? this.#reader.pieceOf(this.log, extent)
+    const { piece } = one
     if (dueMs !== undefined && piece.isPending) {
       await arrivalOf('all', new Set([piece]), dueMs(piece))
       if (piece.isPending) {
         this.late = piece
-        this.#reader.watch(this.log, extent, piece)
+        // The next fetch needs the extents before a hole too.
+        for (const needed of [this.planned[0], one]) needed.outcome = 'late'
         return undefined
       }
     }
     return await this.#reader.load(this.log, extent, this.nextOffset, piece)
   }
 
-  #failedPieceOf({ objectId }: ExtentLocation): Piece | undefined {
-    const { previous } = this
-    return previous?.state === 'failed' && previous.objectId === objectId ? previous : undefined
-  }
-
-  /** Keeps the pieces that were too slow for this fetch, for the next one. */
-  reserve(pieces: PieceCache): void {
-    if (this.late !== undefined) for (const piece of this.#needed) pieces.reserve(piece, true)
-    for (const { piece } of this.planned) if (piece?.isPending) pieces.reserve(piece, false)
-  }
-
-  /** Ends the use of the pieces, and the reservations of those that were served. */
-  done(pieces: PieceCache): void {
-    const isServed = this.servedBytes > 0
-    for (const piece of this.#needed.splice(0)) {
-      if (isServed) pieces.unreserve(piece)
-      pieces.done(piece)
-    }
-    for (const { extent, piece } of this.planned) {
-      if (piece === undefined) continue
-      if (isServed && extent.baseOffset < this.nextOffset) pieces.unreserve(piece)
-      pieces.done(piece)
-    }
+  /** The planned extents, of which those that read() has returned are marked. */
+  outcomes(): Wanted[] {
+    if (this.servedBytes === 0) return this.planned
+    for (const one of this.planned)
+      if (one.extent.baseOffset < this.nextOffset) one.outcome = 'read'
+    return this.planned
   }
 
   /** Unless loadFirst() has ended, read() throws. */
@@ -164,12 +153,6 @@ export class Backlog {
     if (this.#first !== undefined || first?.piece === undefined) return
     this.#first = new KafkaError(ERROR.KAFKA_STORAGE_ERROR, 'the bucket does not respond')
     this.#reader.giveUp(first.extent)
-  }
-
-  /** The rank of the planned extent with this index. */
-  rankAt(depth: number): Rank {
-    if (isNearEnd(this.log, this.planned[0].extent) && depth < NEW_EXTENTS) return 'new'
-    return depth === 0 ? 'first' : 'later'
   }
 
   /** Whether a run has no batch from `nextOffset` on. */
@@ -201,7 +184,7 @@ export class Backlog {
       const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
       if (batches.length === 0 && !isEnd) break
       // An answer that waits for a slow client may outlive the piece.
-      if (batches.length > 0) found.push(this.#buffers.inOwnMemory(batches, counter))
+      if (batches.length > 0) found.push(this.#reader.pieces.buffers.inOwnMemory(batches, counter))
       this.servedBytes += batches.length
       this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
       yield itemsOfRun(run.bytes)
@@ -225,7 +208,7 @@ export class Backlog {
   *checkAhead(): Walk {
     const { log } = this
     const offset = (this.planned.at(-1)?.extent.lastOffset ?? log.committed) + 1
-    if (offset >= (log.tail.baseOffset ?? log.committed)) return
+    if (offset >= tailOf(log)) return
     const next = extentInMemory(log, offset)
     if (next !== undefined) yield* this.#reader.checkAhead(next, 2 * this.servedBytes)
   }
@@ -238,6 +221,19 @@ export class Backlog {
     if (piece === undefined || extent.baseOffset !== nextOffset) return undefined
     return yield* this.#reader.runOf(piece, extent)
   }
+}
+
+/**
+ * A follower has no tail cache, and its consumers ask for the extents of a new object one after the
+ * other. A GET for each would cost more than the follower saves. See Wanted.worthBytes.
+ */
+function worthOf({ newFrom }: ReadableLog, { baseOffset, sizeBytes }: ExtentLocation): number {
+  if (newFrom === undefined || sizeBytes === 0) return 0
+  return baseOffset >= newFrom ? Number.POSITIVE_INFINITY : WASTE_RATIO_MAX * sizeBytes
+}
+
+function tailOf(log: ReadableLog): number {
+  return log.tail.baseOffset ?? log.committed
 }
 
 function extentInMemory(log: ReadableLog, offset: number): ExtentLocation | undefined {

@@ -4,13 +4,14 @@
  * use at the latest. A damaged one is read once more, and never kept. Upkeep may replace an extent
  * after its lookup, and its object may then be gone: it is looked up again.
  */
-import { type ExtentLocation, type Logger, MetastoreError } from 'waymark'
+import { type ExtentLocation, type Logger, MetastoreError, type TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { inTurns, STEP_ITEMS, type Walk } from '../../base/in-slices.ts'
 import { Waking } from '../../base/waking.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 import { batchesOf, intactEnd, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
+import type { Wanted } from './attempt.ts'
 import type { ObjectRange, Piece, PieceCache } from './piece-cache.ts'
 import { isNearEnd } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
@@ -24,21 +25,20 @@ const ITEM_BYTES = STEP_CHECKED_BYTES / STEP_ITEMS
 export class ExtentReader {
   /** The bytes of all checks so far. */
   checkedBytes = 0
-  readonly #pieces: PieceCache
+  readonly pieces: PieceCache
   readonly #logger: Logger
   /** One piece may have the extents of thousands of partitions. */
   readonly #arrivals = new Waking()
-  readonly #watched = new WeakSet<Piece>()
   #loggedAt = Number.NEGATIVE_INFINITY
 
   constructor(pieces: PieceCache, logger: Logger) {
-    this.#pieces = pieces
+    this.pieces = pieces
     this.#logger = logger
   }
 
   /** See PieceCache.lend(). */
   lendCache(sizeBytes: number): void {
-    this.#pieces.lend(sizeBytes)
+    this.pieces.lend(sizeBytes)
   }
 
   /**
@@ -58,7 +58,7 @@ export class ExtentReader {
       // Damage may have happened on the way from the bucket.
       for (const known of [begun, undefined]) {
         const piece = known ?? this.pieceOf(log, extent)
-        this.#pieces.use(piece)
+        this.pieces.use(piece)
         const bytes = await piece.reading
         await this.#arrivals.passRequest(extent.sizeBytes / ITEM_BYTES)
         const whole = await inTurns(this.runOf(piece, extent))
@@ -73,27 +73,22 @@ export class ExtentReader {
     } catch (error) {
       const successor = isGone(error) ? await successorOf(log, extent, offset) : undefined
       if (successor !== undefined) return await this.load(log, successor, offset)
-      this.#logFailure(log, extent, offset, error)
+      this.#logFailure(error, extent, log.handle, offset)
       throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     }
   }
 
-  /** Logs it if the piece's GET fails, because no fetch may be waiting by then. */
-  watch(log: ReadableLog, extent: ExtentLocation, piece: Piece): void {
-    if (this.#watched.has(piece)) return
-    this.#watched.add(piece)
-    piece.reading.catch(error => {
-      if (piece.state === 'failed' && !isGone(error))
-        this.#logFailure(log, extent, undefined, error)
-    })
+  /** Reports a GET that has failed. If its object is gone, the fetch looks the extent up again. */
+  onFailed(error: unknown, { topicPartition, extent }: Wanted): void {
+    if (!isGone(error)) this.#logFailure(error, extent, topicPartition)
   }
 
   /** The next read of the extent does not wait for a get that is under way, which may hang. */
   giveUp(extent: ExtentLocation): void {
-    const piece = this.#pieces.find(extent)
+    const piece = this.pieces.find(extent)
     if (piece === undefined) return
-    if (piece.bytes === undefined) this.#pieces.remove(piece)
-    this.#pieces.done(piece)
+    if (piece.bytes === undefined) this.pieces.remove(piece)
+    this.pieces.done(piece)
   }
 
   /** The batches of an extent. @throws KafkaError */
@@ -110,7 +105,7 @@ export class ExtentReader {
 
   /** Reads a range for upkeep, in its places of the queue. @throws MetastoreError */
   readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
-    return this.#pieces.readLast(range, signal)
+    return this.pieces.readLast(range, signal)
   }
 
   /** undefined: the piece is not there; or the extent is damaged, and the piece was removed. */
@@ -123,7 +118,7 @@ export class ExtentReader {
     if (this.#check(piece, extent, bytes)) {
       return { baseOffset: extent.baseOffset, lastOffset: extent.lastOffset, bytes }
     }
-    this.#pieces.remove(piece)
+    this.pieces.remove(piece)
     return undefined
   }
 
@@ -132,10 +127,10 @@ export class ExtentReader {
    * batch, which the extent's first use finds again.
    */
   *checkAhead(extent: ExtentLocation, sizeBytes: number): Walk {
-    const piece = this.#pieces.find(extent)
+    const piece = this.pieces.find(extent)
     if (piece === undefined) return
     yield* this.#checkSome(piece, extent, sizeBytes)
-    this.#pieces.done(piece)
+    this.pieces.done(piece)
   }
 
   /** Others may check the extent during a pause, so each step begins where the piece says. */
@@ -170,22 +165,17 @@ export class ExtentReader {
    */
   pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
     const rank = isNearEnd(log, extent) ? 'new' : 'first'
-    const pieces = this.#pieces
+    const { pieces } = this
     const piece = pieces.find(extent) ?? pieces.read(extent, log.handle.topicId, false, 1, rank)
     pieces.queue.raise(piece, rank)
     return piece
   }
 
   /** The answer to a fetch has room only for a code. */
-  #logFailure(
-    log: ReadableLog,
-    extent: ExtentLocation,
-    offset: number | undefined,
-    err: unknown,
-  ): void {
-    if (this.#pieces.isClosed || clock.monotonicMs() < this.#loggedAt + LOG_INTERVAL_MS) return
+  #logFailure(err: unknown, extent: ExtentLocation, of?: TopicPartition, offset?: number): void {
+    if (this.pieces.isClosed || clock.monotonicMs() < this.#loggedAt + LOG_INTERVAL_MS) return
     this.#loggedAt = clock.monotonicMs()
-    const { topicId, partition } = log.handle
+    const { topicId, partition } = of ?? {}
     const { objectId, baseOffset, lastOffset } = extent
     const details = { err, topicId, partition, offset, objectId, baseOffset, lastOffset }
     this.#logger.error(details, 'records could not be read from the bucket')
