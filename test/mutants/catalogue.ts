@@ -26,6 +26,7 @@ import { MISS_MUTANTS } from './rules/misses.ts'
 import { PACK_MUTANTS } from './rules/packs.ts'
 import { PLAN_MUTANTS } from './rules/plans.ts'
 import { PROGRESS_MUTANTS } from './rules/progress.ts'
+import { READ_PROGRESS_MUTANTS } from './rules/read-progress.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { RETIREMENT_MUTANTS } from './rules/retirements.ts'
@@ -59,6 +60,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...MEMBER_MUTANTS,
   ...MISS_MUTANTS,
   ...CLUSTER_READ_MUTANTS,
+  ...READ_PROGRESS_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
   ...PACK_MUTANTS,
   ...PLAN_MUTANTS,
