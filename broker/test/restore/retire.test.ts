@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import type { MetastoreOptions } from 'waymark'
 import { Broker } from '../../src/index.ts'
 import { restoreCommand, retireCommand } from '../../src/restore/commands.ts'
-import { call } from '../support/kit.ts'
+import { call, crash } from '../support/kit.ts'
 import { createTopic } from '../support/wire-client.ts'
 import { WireProducer } from '../transactions/calls.ts'
 import { put, Scene } from './scene.ts'
@@ -79,10 +79,11 @@ for (const [name, write] of Object.entries(WRITES)) {
     const from = { clusterId: old.store.clusterId }
     await (await scene.keep(Broker.restore({ metastore: ofNew, from }))).close()
 
-    const again = await scene.start({ metastore: ofOld })
-    await again.advanceTime(DAY_MS)
-    await again.store.flush()
+    const idle = await scene.start({ metastore: ofOld })
+    await idle.advanceTime(DAY_MS)
+    await idle.close()
     assert.equal(await retire(old, ofNew), '')
+    const again = await scene.start({ metastore: ofOld })
     await write(again)
     await again.advanceTime(DAY_MS)
     await again.close()
@@ -102,4 +103,19 @@ test('the restore command names an object that a copy of the bucket lacks', asyn
   const metastore = scene.metastore({ objectStore })
   assert.match(await restoreCommand({ metastore }, {}, text => warnings.push(text)), /^Restored/)
   assert.match(warnings.join(), new RegExp(`^the bucket lacks objects .* such as ${keys[0]}, `))
+})
+
+test('an old broker that returns and crashes is named for the records that it has uploaded', async t => {
+  const scene = await Scene.of(t)
+  const [ofOld, ofNew] = [scene.metastore(), scene.metastore()]
+  const old = await scene.start({ metastore: ofOld })
+  await put(old, 'adopted')
+  await crash(old)
+  const from = { clusterId: old.store.clusterId }
+  await (await scene.keep(Broker.restore({ metastore: ofNew, from }))).close()
+  assert.equal(await retire(old, ofNew), '')
+  const again = await scene.start({ metastore: ofOld })
+  await put(again, 'only here')
+  await crash(again)
+  assert.match(await retire(old, ofNew), /started after it was copied, and it has uploaded records/)
 })

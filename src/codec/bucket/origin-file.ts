@@ -30,7 +30,7 @@ export interface OriginFile {
   ancestors: Ancestor[]
   /** Absent after a load without a split, and after a restore by an earlier release. */
   source?: ShardSource
-  /** The parent's last write in the dump: of a split from 0.11.0 on, of any load from 0.12.0 on. */
+  /** The parent's last write in the dump: of a split, and since 0.12.0 of any load in format 5. */
   dumpedSequence?: number
   /** `ancestors` covers the relatives that a load can hide (main/bootstrap/hidden-relatives.ts). */
   isCompared?: boolean

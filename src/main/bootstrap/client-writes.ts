@@ -40,9 +40,9 @@ export class ShardComparison {
 
   /**
    * For a fork without a sequence. A load gives all rows the dump's last sequence, so each row that
-   * neither side has changed since has it. Returns 0 if there is no such row.
+   * neither side has changed since has it. Undefined if there is no such row.
    */
-  async inferFork(): Promise<number> {
+  async inferFork(): Promise<number | undefined> {
     let least = Number.POSITIVE_INFINITY
     for (const type of [ROW_TYPE.partition, ROW_TYPE.term, ROW_TYPE.object, ROW_TYPE.record]) {
       for await (const row of this.#rows.scan(Uint8Array.of(type))) {
@@ -50,7 +50,7 @@ export class ShardComparison {
         if (same) least = Math.min(least, Math.max(same.sequence, row.sequence))
       }
     }
-    return Number.isFinite(least) ? least : 0
+    return Number.isFinite(least) ? least : undefined
   }
 
   /** @param after the fork's sequence, or the inferred one */

@@ -24,6 +24,8 @@ export interface Fork {
   /** The last write that both have got. Undefined if the bucket no longer says so. */
   readonly sequence: number | undefined
   readonly relation: Relation
+  /** When the keeper was made, if `sequence` may be undefined. */
+  readonly keeperCreatedAt?: number
   /** The rows of the keeper's shards that may have the same partitions. */
   readonly readKeepers: () => Promise<ShardRows[]>
 }
@@ -44,7 +46,7 @@ export async function findForks(
       mapConcurrent(overlapping, SHARDS_AT_ONCE, one => ShardRows.of(io, one))
     // The children of a split shard have the same past, so the first speaks for all.
     const own = await readOrigin(bucketOf(io), overlapping[0])
-    return { ...(await partingOf(io, own, shard)), readKeepers }
+    return { ...(await partingOf(io, own, shard)), keeperCreatedAt: keeper.createdAt, readKeepers }
   })
 }
 

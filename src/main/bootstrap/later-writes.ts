@@ -56,7 +56,8 @@ export async function findLaterWrites(
     if (lastSequenceIn(files) <= sequence) return { after: sequence, hasClientWrites: false }
     return await slots.run(async () => {
       const comparison = new ShardComparison(await ShardRows.read(io, files), fork, housekeeping)
-      const after = fork.sequence ?? (await comparison.inferFork())
+      const after =
+        fork.sequence ?? (await comparison.inferFork()) ?? (await byTime(io, files, fork))
       return { after, hasClientWrites: await comparison.hasClientWrites(after) }
     })
   }
@@ -67,6 +68,20 @@ export async function findLaterWrites(
     }),
   )
   return { clusterId: cluster.clusterId, shards, ...nodes }
+}
+
+/** Without any row in common, only a shard that was written after the load is suspected. */
+async function byTime(
+  io: IoRunner,
+  files: ShardFiles,
+  { keeperCreatedAt = 0 }: Fork,
+): Promise<number> {
+  return (await lastWriteAt(io, files)) > keeperCreatedAt ? 0 : lastSequenceIn(files)
+}
+
+async function lastWriteAt(io: IoRunner, { manifest, tails: [name] }: ShardFiles): Promise<number> {
+  const tail = name && (await io.run({ type: 'readTail', key: tailKey(name) }))
+  return (tail ?? manifest)?.createdAt ?? 0
 }
 
 function lastSequenceIn({ manifest, tails }: ShardFiles): number {
@@ -83,10 +98,8 @@ async function laterInShard(
   const unshipped = Number.isFinite(final) ? Math.max(0, final - newest) : undefined
   // An inferred fork may lie behind a client's write.
   const later = { shipped: Math.max(newest - after, Number(hasClientWrites)), unshipped }
-  if (later.shipped === 0) return { ...later, hasClientWrites, shippedAt: 0 }
-  const [name] = files.tails
-  const tail = name && (await io.run({ type: 'readTail', key: tailKey(name) }))
-  return { ...later, hasClientWrites, shippedAt: (tail ?? files.manifest)?.createdAt ?? 0 }
+  const shippedAt = later.shipped === 0 ? 0 : await lastWriteAt(io, files)
+  return { ...later, hasClientWrites, shippedAt }
 }
 
 /** Writes that only the disks have cannot be read, so they count as a client's. */
@@ -109,17 +122,15 @@ export function countOf({ shards }: LaterWrites): string {
 }
 
 /** Says why the source's disks may have more writes than the bucket; undefined if they have not. */
-export function doubtOf({
-  clusterId,
-  shards,
-  unstopped,
-  wasOpened,
-}: LaterWrites): string | undefined {
+export function doubtOf(
+  { clusterId, shards, unstopped, wasOpened }: LaterWrites,
+  keeper = 'the dump',
+): string | undefined {
   if (!wasOpened || shards.every(({ unshipped }) => unshipped !== undefined)) return undefined
   const who = unstopped.map(nodeId => `node ${nodeId}`).join(', ') || 'the last leaders'
   return (
     `the bucket shows no graceful shutdown of ${who} of cluster ${clusterId}, whose disks may ` +
-    'have acknowledged writes that the dump lacks'
+    `have acknowledged writes that ${keeper} lacks`
   )
 }
 

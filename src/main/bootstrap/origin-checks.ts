@@ -26,6 +26,7 @@ import { doubtOf, findLaterWrites, hasData, howToRepeat, lossOf } from './later-
 import { objectRowsOf } from './listed-objects.ts'
 import { putOrigins, readOrigins } from './origins.ts'
 import { namesBelow } from './restore-source.ts'
+import { doubtOfReturn } from './returned-source.ts'
 
 const READS_AT_ONCE = 16
 const WHOLE_COPIES: readonly Relation[] = ['restore', 'load', 'split']
@@ -127,9 +128,11 @@ export async function checkRetirement(
           howToKeep(own.clusterId, clusterId, isSplit),
       )
     }
-    // A restore follows a crash, so only a split's source should have shut down gracefully.
-    const risk = loss ?? (isSplit ? doubtOf(later) : undefined)
-    if (risk !== undefined) warn(risk)
+    let risk = loss ?? (isSplit ? doubtOf(later) : null)
+    if (risk === null && forks.some(({ relation }) => WHOLE_COPIES.includes(relation))) {
+      risk = await unlessCorrupt(doubtOfReturn(io, [retiring, own], later, forks))
+    }
+    if (risk) warn(risk)
   }
   const names = await checkpointsOf(io, clusterId, isSplit)
   if (names.length > 0) warn(`these checkpoints end with cluster ${clusterId}: ${names.join(', ')}`)

@@ -31,10 +31,14 @@ export function childOrigin(parent: OriginFile, shard: string, sequence: number)
 /** The last write of its parent that a shard has got by a load. Undefined if that is unknown. */
 export async function dumpedSequenceOf(
   io: IoRunner,
-  { shard, source, dumpedSequence }: OriginFile,
+  { shard, dumpedSequence }: OriginFile,
 ): Promise<number | undefined> {
-  if (dumpedSequence !== undefined || source?.shardCount === undefined) return dumpedSequence
-  // After a split by 0.10.0 only the first manifest has the sequence, until it is collected.
+  if (dumpedSequence !== undefined) return dumpedSequence
+  // Otherwise only the load's manifest has the sequence, until it is collected.
   const [name] = await namesBelow(io, manifestPrefix(shard), manifestOfKey)
-  return name?.version === 1 ? (await readManifest(io, name))?.lastSequence : undefined
+  const first = name?.version === 1 ? await readManifest(io, name) : null
+  // A flush has a log index, and a load has none.
+  if (first?.lastIndex !== 0) return undefined
+  // The manifest of a shard that had no write has the sequence 1.
+  return first.lastSequence === 1 && first.tables.length === 0 ? 0 : first.lastSequence
 }

@@ -8,7 +8,10 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { decodeOrigin, encodeOrigin } from '../../../src/codec/bucket/origin-file.ts'
 import { Metastore } from '../../../src/index.ts'
+import { engineOf } from '../../../src/main/api/metastore.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { partitionIn, share } from '../../store/shared-objects/site.ts'
+import { until } from '../../support/until.ts'
 import { merge, Relatives, settle } from './relatives.ts'
 
 const LACKS = /has writes that (cluster|its split) \S+ lacks \(\d+ writes?, the last at/
@@ -136,6 +139,33 @@ for (const how of ['load', 'split']) {
   })
 }
 
+test('a load in data format 4 notices the first write of a shard that was empty', async t => {
+  const family = await Relatives.of(t)
+  const source = await family.open('source', { sharedObjects: false })
+  await family.copy('load', 'copy', source)
+  assert.equal(await family.retire(source, 'copy', DRY), '')
+  await source.records('notes').put(partitionIn(source, 0), 'first', Uint8Array.of(1))
+  await source.close()
+  await assert.rejects(family.retire(source, 'copy'), REFUSAL)
+})
+
+test('a loaded cluster that has replaced all its rows suspects only a later write', async t => {
+  const family = await Relatives.of(t)
+  const first = await family.open('source')
+  const put = (store: Metastore, value: number) =>
+    store.records('notes').put(partitionIn(store, 0), 'key', Uint8Array.of(value))
+  await put(first, 1)
+  await first.close()
+  const copy = await family.copy('load', 'copy', first)
+  await put(copy, 2)
+  await forgetDump(family, copy)
+  assert.equal(await family.retire(first, 'copy', DRY), '')
+  const source = await family.open('source')
+  await put(source, 3)
+  await source.close()
+  await assert.rejects(family.retire(source, 'copy'), REFUSAL)
+})
+
 test('a drill, a second restore and a rollback are retired with a warning at most', async t => {
   const { family, source, tp } = await scene(t)
   await source.checkpoint('early')
@@ -172,6 +202,21 @@ test('the crashed source of a restore is retired silently, but for permanent che
   await source.checkpoint('audit')
   await source.close({ abrupt: true })
   assert.match(await family.retire(source, 'copy'), /^these checkpoints end with \S+ \S+: audit\. /)
+})
+
+test('a source that has returned after a restore and was killed is named as a doubt', async t => {
+  const { family, source: first } = await scene(t)
+  await first.close({ abrupt: true })
+  const copy = await family.restore('copy', first)
+  assert.equal(await family.retire(first, 'copy', DRY), '')
+  await until(() => clock.wallMs() > engineOf(copy).cluster.createdAt)
+  const source = await family.open('source')
+  await share(source)
+  await source.close({ abrupt: true })
+  const doubt = /was started after it was copied, .* no graceful shutdown of node 1 .*--dry-run/
+  assert.match(await family.retire(source, 'copy', DRY), doubt)
+  await (await family.open('source')).close()
+  await assert.rejects(family.retire(source, 'copy', DRY), REFUSAL)
 })
 
 test("a program's records count although the broker has a kind of that name", async t => {
