@@ -18,6 +18,7 @@ import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { ISOLATION_MUTANTS } from './rules/isolation.ts'
+import { LASTING_LOAD_MUTANTS } from './rules/lasting-load.ts'
 import { LEADERLESS_MUTANTS } from './rules/leaderless.ts'
 import { LEADERLESS_MAINTENANCE_MUTANTS } from './rules/leaderless-maintenance.ts'
 import { LEADERLESS_READ_MUTANTS } from './rules/leaderless-reads.ts'
@@ -81,6 +82,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...LEADERLESS_MUTANTS,
   ...LEADERLESS_READ_MUTANTS,
   ...LEADERLESS_MAINTENANCE_MUTANTS,
+  ...LASTING_LOAD_MUTANTS,
   ...APPEND_MUTANTS,
   ...WAIT_MUTANTS,
 ]

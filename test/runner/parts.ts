@@ -15,7 +15,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   requests: {
     subject: "the broker's requests, groups or transactions, or its produce path",
     installs: CLIENTS,
-    tests: /^broker\/test\/(kafka|chaos|history|groups|transactions|markers|round-trips)\//,
+    tests: /^broker\/test\/(kafka|chaos|history|groups|transactions|markers|round-trips|lasting)\//,
   },
   clients: {
     subject: "the broker's listeners, security, quotas or protocol versions",

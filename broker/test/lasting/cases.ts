@@ -1,4 +1,5 @@
 /** The named scenarios, each with the bounds that its figures must keep. */
+import type { BrokerKind } from './brokers.ts'
 import type { Figures, Scenario } from './scenario.ts'
 
 type Limits = Readonly<Figures>
@@ -7,6 +8,11 @@ export interface Case {
   readonly scenario: Partial<Scenario>
   readonly least?: Limits
   readonly most?: Limits
+}
+
+interface NamedCase extends Case {
+  /** Replaces single fields for Waymark's broker. */
+  readonly own?: Partial<Case>
 }
 
 /** The producers have 25 MB in flight, which take the link 50 s. */
@@ -19,111 +25,99 @@ const SHEDS: Omit<Case, 'scenario'> = {
   most: { timeouts: 0, stallMs: 60_000, drainMs: 100_000 },
 }
 const REPLAYS: Partial<Scenario> = {
-  ...{ linkMBs: 2, producers: 0, shards: 1, cacheMiB: 32, replays: 6 },
-  ...{ warmS: 3, loadS: 70 },
+  ...{ linkMBs: 2, producers: 0, shards: 1, cacheMiB: 32, replays: 6, warmS: 3, loadS: 70 },
 }
 const HEALTHY: Partial<Scenario> = { queued: 64, offerMBs: 0.5 }
 const FAR: Partial<Scenario> = { ...HEALTHY, putMs: 800, getMs: 400 }
+const CRUMBS: Partial<Scenario> = { crumbs: 30, crumbWidth: 192, crumbBytes: 2600 }
 const UNREFUSED: Limits = { refused: 0, timeouts: 0 }
 
-export const CASES: Readonly<Record<string, Case>> = {
+const CASES = {
   'thin-link': { scenario: THIN, ...SHEDS },
   'thin-link-plain': { scenario: { ...THIN, idempotent: false }, ...SHEDS },
   'thin-link-librdkafka': {
     scenario: {
-      ...THIN,
-      client: 'librdkafka',
-      producers: 160,
-      width: 2,
-      batchBytes: 50_000,
-      queued: 4,
+      ...{ ...THIN, client: 'librdkafka', producers: 160, width: 2 },
+      ...{ batchBytes: 50_000, queued: 4 },
     },
     ...SHEDS,
+    // The link takes 32 s for one batch of each partition.
+    most: { ...SHEDS.most, stallMs: 96_000 },
   },
+  // The bucket allows two thirds of the requests that the broker would make.
   'slow-down': {
     scenario: { requestsPerS: 3.8, producers: 40, width: 2, offerMBs: 1 },
     least: { ackedMBs: 0.75 },
     most: { timeouts: 0, requestsPerS: 8 },
+    own: { scenario: { requestsPerS: 9 }, least: { ackedMBs: 0.6 }, most: { requestsPerS: 18 } },
   },
+  // The traffic is light, but an object for each shard and interval would be too many.
   'slow-puts': {
     scenario: {
-      ...HEALTHY,
-      putMs: 3000,
-      shards: 8,
-      sharedObjects: false,
-      producers: 20,
-      width: 8,
-      batchBytes: 100,
-      offerMBs: 0.008,
-      warmS: 0,
+      ...{ ...HEALTHY, putMs: 3000, shards: 8, sharedObjects: false },
+      ...{ producers: 20, width: 8, batchBytes: 100, offerMBs: 0.008, warmS: 0 },
     },
     most: { ...UNREFUSED, maxMs: 15_000 },
   },
+  // An import of 10 MB, which take the link 20 s.
   close: {
     scenario: {
-      linkMBs: 0.5,
-      producers: 8,
-      width: 5,
-      batchBytes: 50_000,
-      offerMBs: 0,
-      burst: 5,
-      warmS: 0,
-      loadS: 1,
-      closes: true,
+      ...{ linkMBs: 0.5, producers: 8, width: 5, batchBytes: 50_000, burst: 5 },
+      ...{ offerMBs: 0, warmS: 0, loadS: 1, closes: true },
     },
     most: { dropped: 0, closeMs: 30_000 },
   },
-  pauses: { scenario: { ...REPLAYS, pauseMs: 5000 }, most: { pausedStallMs: 45_000 } },
+  pauses: {
+    scenario: { ...REPLAYS, pauseMs: 5000 },
+    least: { replayMBs: 1.4 },
+    most: { pausedStallMs: 45_000, replayStallMs: 45_000 },
+    // Its extents are larger, so a fetch of ten partitions would read a replay's whole backlog.
+    own: {
+      scenario: { replayWidth: 4, backlog: 12 },
+      ...{ least: { replayMBs: 1.2 }, most: { replayStallMs: 60_000 } },
+    },
+  },
   'round-behind-replays': {
-    scenario: { ...REPLAYS, crumbs: 50 },
-    most: { roundMs: 30_000, roundErrors: 0 },
+    scenario: { ...REPLAYS, crumbs: 50, loadS: 40 },
+    most: { mergeMs: 30_000, roundErrors: 0 },
   },
   'round-beside-producers': {
-    scenario: {
-      ...HEALTHY,
-      queued: 8,
-      linkMBs: 0.5,
-      offerMBs: 0.4,
-      loadS: 60,
-      crumbs: 30,
-      crumbWidth: 192,
-      crumbBytes: 2600,
-    },
-    least: { ackedMBs: 0.325 },
+    scenario: { ...CRUMBS, linkMBs: 0.5, offerMBs: 0.4, loadS: 60 },
+    least: { ackedMBs: 0.325, upMBs: 0.425 },
     most: { timeouts: 0, roundErrors: 0 },
   },
-  far: { scenario: FAR, most: UNREFUSED },
+  // Healthy loads. A batch of the far bucket waits for one interval and one PUT.
+  far: { scenario: FAR, most: { ...UNREFUSED, p50Ms: 1000, maxMs: 1100 } },
   'far-round': {
-    scenario: { ...FAR, warmS: 5, loadS: 30, crumbs: 30, crumbWidth: 192, crumbBytes: 2600 },
-    most: UNREFUSED,
+    scenario: { ...FAR, ...CRUMBS, warmS: 5, loadS: 30 },
+    most: { ...UNREFUSED, maxMs: 1100, roundMs: 7500, roundErrors: 0 },
+    own: { most: { roundMs: 39_000 } },
   },
-  stragglers: { scenario: { ...HEALTHY, slowEvery: 40 }, most: UNREFUSED },
+  stragglers: {
+    scenario: { ...HEALTHY, slowEvery: 40 },
+    most: { ...UNREFUSED, p50Ms: 325, p90Ms: 2300, maxMs: 3500 },
+    // Each of its shards uploads objects of its own, so more of them are slow.
+    own: { most: { p50Ms: 1450, p90Ms: 3300 } },
+  },
+  // After one slow upload, 38 MB come at once.
   burst: {
     scenario: {
-      slowEvery: 1e9,
-      producers: 32,
-      batchBytes: 100_000,
-      offerMBs: 0.2,
-      warmS: 6,
-      loadS: 5,
-      burst: 3,
+      ...{ slowEvery: 1e9, producers: 32, batchBytes: 100_000, burst: 3 },
+      ...{ offerMBs: 0.2, warmS: 6, loadS: 5 },
     },
-    most: UNREFUSED,
+    most: { ...UNREFUSED, maxMs: 450 },
   },
-}
+} satisfies Record<string, NamedCase>
 
-/** The figures that are beyond their bounds, in words. */
-export function breachesOf(figures: Figures, { least = {}, most = {} }: Case): string[] {
-  const beyond = (limits: Limits, word: string, holds: (a: number, b: number) => boolean) =>
-    Object.entries(limits).flatMap(([name, limit]) => {
-      const value = figures[name as keyof Figures] ?? Number.NaN
-      return holds(value, limit)
-        ? []
-        : [`${name} is ${shown(value)}, not at ${word} ${shown(limit)}`]
-    })
-  return [...beyond(least, 'least', (a, b) => a >= b), ...beyond(most, 'most', (a, b) => a <= b)]
-}
+export type CaseName = keyof typeof CASES
+export const CASE_NAMES = Object.keys(CASES) as CaseName[]
 
-export function shown(value: number): number {
-  return Number(value.toFixed(value < 100 ? 2 : 0))
+export function caseOf(name: CaseName, broker: BrokerKind): Case {
+  const named: NamedCase = CASES[name]
+  const own = broker === 'own' ? named.own : undefined
+  return {
+    scenario: { ...named.scenario, ...own?.scenario, broker },
+    least: { ...named.least, ...own?.least },
+    most: { ...named.most, ...own?.most },
+  }
 }

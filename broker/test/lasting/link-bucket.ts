@@ -1,5 +1,6 @@
 /** A bucket in memory behind a link that can be thin, far or throttled. It runs on any clock. */
 import { MetastoreError } from '../../../src/codec/errors.ts'
+import { rangeWithin } from '../../../src/shared/bucket/object-rules.ts'
 import type {
   CallOptions,
   GetOptions,
@@ -34,7 +35,19 @@ export const FREE_LINK: Link = {
   ...{ putMs: 0, getMs: 0, slowEvery: 0, slowMs: 0 },
 }
 
+interface Caller extends CallOptions {
+  readonly isUpkeep?: boolean
+}
+
+const UPKEEP: Caller = { isUpkeep: true }
+
+type Counts = Record<
+  'requests' | 'puts' | 'gets' | 'slowDowns' | `${'up' | 'down' | 'upkeep'}MB`,
+  number
+>
+
 interface Transfer {
+  readonly isUpkeep: boolean | undefined
   leftBytes: number
   unreportedBytes: number
   readonly onProgress: (() => void) | undefined
@@ -43,6 +56,7 @@ interface Transfer {
 
 class Direction {
   movedBytes = 0
+  upkeepBytes = 0
   readonly #transfers = new Set<Transfer>()
   readonly #bytesPerMs: () => number
   #isMoving = false
@@ -51,10 +65,10 @@ class Direction {
     this.#bytesPerMs = bytesPerMs
   }
 
-  async carry(sizeBytes: number, { signal, onProgress }: CallOptions): Promise<void> {
+  async carry(sizeBytes: number, { signal, onProgress, isUpkeep }: Caller): Promise<void> {
     signal?.throwIfAborted()
     if (this.#bytesPerMs() === Number.POSITIVE_INFINITY) {
-      this.movedBytes += sizeBytes
+      this.#count(sizeBytes, isUpkeep)
       return
     }
     await new Promise<void>((resolve, reject) => {
@@ -66,11 +80,16 @@ class Direction {
         signal?.removeEventListener('abort', abort)
         resolve()
       }
-      const transfer = { leftBytes: sizeBytes, unreportedBytes: 0, onProgress, done }
+      const transfer = { isUpkeep, leftBytes: sizeBytes, unreportedBytes: 0, onProgress, done }
       signal?.addEventListener('abort', abort, { once: true })
       this.#transfers.add(transfer)
       if (!this.#isMoving) void this.#move()
     })
+  }
+
+  #count(bytes: number, isUpkeep: boolean | undefined): void {
+    this.movedBytes += bytes
+    if (isUpkeep) this.upkeepBytes += bytes
   }
 
   async #move(): Promise<void> {
@@ -90,7 +109,7 @@ class Direction {
     for (const [i, transfer] of all.entries()) {
       const bytes = Math.min(transfer.leftBytes, budgetBytes / (all.length - i))
       budgetBytes -= bytes
-      this.movedBytes += bytes
+      this.#count(bytes, transfer.isUpkeep)
       transfer.leftBytes -= bytes
       transfer.unreportedBytes += bytes
       if (transfer.leftBytes <= 0) {
@@ -122,8 +141,21 @@ export class LinkBucket implements ObjectStore {
   }
 
   /** Since the start. `puts` and `gets` count only those of records. */
-  get counts(): Record<'requests' | 'puts' | 'gets' | 'slowDowns' | 'upMB' | 'downMB', number> {
-    return { ...this.#counts, upMB: this.#up.movedBytes / 1e6, downMB: this.#down.movedBytes / 1e6 }
+  get counts(): Counts {
+    const [up, down] = [this.#up, this.#down]
+    return {
+      ...{ ...this.#counts, upMB: up.movedBytes / 1e6, downMB: down.movedBytes / 1e6 },
+      upkeepMB: (up.upkeepBytes + down.upkeepBytes) / 1e6,
+    }
+  }
+
+  /** The same bucket. Its bytes count as those of maintenance. */
+  readonly forUpkeep: ObjectStore = {
+    put: (key, body, options) => this.put(key, body, { ...options, ...UPKEEP }),
+    get: (key, options) => this.get(key, { ...options, ...UPKEEP }),
+    head: (key, options) => this.head(key, options),
+    list: (prefix, options) => this.list(prefix, options),
+    delete: (keys, options) => this.delete(keys, options),
   }
 
   async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
@@ -141,9 +173,12 @@ export class LinkBucket implements ObjectStore {
   async get(key: string, options: GetOptions = {}): Promise<Uint8Array | null> {
     if (hasRecords(key)) this.#counts.gets++
     await this.#request(this.link.getMs, options)
-    const bytes = await this.#store.get(key, options)
-    if (bytes !== null) await this.#down.carry(bytes.length, options)
-    return bytes
+    const info = await this.#store.head(key)
+    if (info === null) return null
+    // The bytes are read last, so those on their way do not count as the broker's memory.
+    const { start, end } = rangeWithin(info.sizeBytes, options)
+    await this.#down.carry(end - start, options)
+    return await this.#store.get(key, options)
   }
 
   async head(key: string, options: CallOptions = {}): Promise<ObjectInfo | null> {

@@ -5,14 +5,16 @@ import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-obje
 import { sleep } from '../../../src/shared/clock.ts'
 import { Dice } from '../../../test/support/dice.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { SMALL_EXTENT_BYTES } from '../../src/upkeep/merge.ts'
 import { type BrokerSettings, type RigBroker, startBroker } from './brokers.ts'
 import { Consumer } from './consumer.ts'
 import { Crowd } from './crowd.ts'
 import { FREE_LINK, LinkBucket } from './link-bucket.ts'
-import { fullestShare, heldBufferBytes } from './memory.ts'
+import { excessOfShares, heldBufferBytes } from './memory.ts'
 import type { Tally } from './producer.ts'
 import { expectRecords } from './records.ts'
 import { DEFAULTS, type Figures, type Scenario } from './scenario.ts'
+import { usedObjects } from './used-objects.ts'
 import { inVirtualProcess } from './virtual-process.ts'
 
 const MIB = 1024 * 1024
@@ -45,14 +47,14 @@ class Run {
   readonly #store: Metastore
   readonly #trace: ((line: string) => void) | undefined
   readonly #settings: BrokerSettings
-  readonly #figures: Figures = {}
+  readonly #figures: Figures = { excessMiB: 0 }
   readonly #crowd: Crowd
   readonly #tallies: Tally[] = []
-  /** The crowds that have written before the load. */
-  readonly #earlier: Crowd[] = []
+  #crumbs: Crowd | undefined
+  #crumbObjects: readonly string[] = []
   /** Undefined during a restart. */
   #broker: RigBroker | undefined
-  #isMaintained = true
+  #isLoaded = true
 
   constructor(
     scenario: Scenario,
@@ -79,7 +81,7 @@ class Run {
     const { offerMBs, warmS, loadS, pauseMs, replays, replayWidth, closes } = this.#scenario
     const figures = this.#figures
     await this.#prepare()
-    const heldBefore = heldBufferBytes() - this.#bucket.storedBytes
+    const heldBefore = this.#heldMiB()
     this.#broker = await startBroker(this.#store, this.#settings)
     const scraping = setInterval(() => void this.#scrape(), SCRAPE_INTERVAL_MS)
     this.#bucket.link = this.#scenario
@@ -91,9 +93,9 @@ class Run {
     await sleep(1000 * warmS)
 
     const paused = pauseMs > 0 ? this.#consume([0], pauseMs) : undefined
-    const maintaining = this.#maintain()
+    const maintaining = Promise.all([this.#maintain(), this.#watchMerges()])
     await this.#measureLoad()
-    figures.heldMiB = (heldBufferBytes() - this.#bucket.storedBytes - heldBefore) / MIB
+    const heldUnderLoad = this.#heldMiB()
     for (const consumer of paused ? [...replaying, paused] : replaying) {
       consumer.stop()
       assert.deepEqual(consumer.breaches, [])
@@ -103,7 +105,7 @@ class Run {
       figures.replayMBs = sum(replaying.map(one => one.readBytes)) / 1e6 / (warmS + loadS)
       figures.replayStallMs = Math.max(...replaying.map(one => one.stallMs))
     }
-    this.#isMaintained = false
+    this.#isLoaded = false
     if (closes) await this.#restart()
 
     await this.#calmDown()
@@ -111,13 +113,18 @@ class Run {
     clearInterval(scraping)
     await this.#finish()
     await maintaining
+    // At the start, V8 may still hold buffers of an earlier run.
+    figures.heldMiB = heldUnderLoad - Math.min(heldBefore, this.#heldMiB())
     return figures
   }
 
   async #prepare(): Promise<void> {
     const { replays, pauseMs, backlog, backlogBytes, crumbs, crumbBytes } = this.#scenario
     if (replays > 0 || pauseMs > 0) await this.#fill('backlog', backlog, backlogBytes)
-    if (crumbs > 0) this.#earlier.push(await this.#fill('crumbs', crumbs, crumbBytes))
+    if (crumbs === 0) return
+    const others = await usedObjects(this.#store)
+    this.#crumbs = await this.#fill('crumbs', crumbs, crumbBytes)
+    this.#crumbObjects = [...(await usedObjects(this.#store))].filter(id => !others.has(id))
   }
 
   /** Another broker writes these batches, so the caches are cold. */
@@ -130,13 +137,15 @@ class Run {
     })
     const [producers, width] = isBacklog ? [topics[topic], 1] : [1, topics[topic]]
     const crowd = new Crowd(topic, { ...DEFAULTS, producers, width, batchBytes })
-    for (let i = 0; i < batches; i++) {
+    const extentBatches = Math.ceil(SMALL_EXTENT_BYTES / batchBytes)
+    for (let made = 1; made <= batches; made++) {
       crowd.burst(1)
       assert.ok(await crowd.drain(PATIENCE_MS, 5), `${topic} cannot be written`)
+      // Waymark's broker would level the backlog under load. Steps keep its extents small.
+      const isDue = isBacklog && kind === 'own' && (made % extentBatches === 0 || made === batches)
+      if (isDue) assert.deepEqual(await broker.maintain([]), [])
     }
     crowd.stop()
-    // Otherwise a round under load would rewrite the whole backlog.
-    if (isBacklog && kind === 'own') assert.deepEqual(await broker.maintain([]), [])
     await broker.close()
     return crowd
   }
@@ -159,6 +168,7 @@ class Run {
     const grown = (name: keyof typeof after): number => after[name] - before[name]
     Object.assign(this.#figures, {
       ...{ upMBs: grown('upMB') / loadS, downMBs: grown('downMB') / loadS },
+      upkeepMBs: grown('upkeepMB') / loadS,
       ...{ requestsPerS: grown('requests') / loadS, slowDownsPerS: grown('slowDowns') / loadS },
       ...{ puts: grown('puts'), gets: grown('gets') },
     })
@@ -186,7 +196,23 @@ class Run {
       // close() breaks a round off.
       if (running === this.#broker) figures.roundErrors += errors.length
       if (repeats) await sleep(ROUND_INTERVAL_MS)
-    } while (repeats && this.#isMaintained)
+    } while (repeats && this.#isLoaded)
+  }
+
+  /** Gives up at the end of the load, after which maintenance has an easy time. */
+  async #watchMerges(): Promise<void> {
+    if (this.#crumbs === undefined) return
+    const begunAt = performance.now()
+    this.#figures.mergeMs = Number.POSITIVE_INFINITY
+    while (this.#isLoaded) {
+      const used = await usedObjects(this.#store)
+      const left = this.#crumbObjects.filter(id => used.has(id))
+      if (left.length <= this.#crumbObjects.length / 10) {
+        this.#figures.mergeMs = performance.now() - begunAt
+        return
+      }
+      await sleep(1000)
+    }
   }
 
   async #restart(): Promise<void> {
@@ -228,7 +254,7 @@ class Run {
     crowd.stop()
     const found = await expectRecords(crowd)
     if (!crowd.settings.idempotent) Object.assign(this.#figures, found)
-    for (const earlier of this.#earlier) await expectRecords(earlier)
+    if (this.#crumbs) await expectRecords(this.#crumbs)
     await this.#broker?.close()
   }
 
@@ -241,7 +267,14 @@ class Run {
     this.#trace?.(`${Math.round(performance.now() / 1000)} s: ${JSON.stringify(all, short)}`)
     const text = await this.#broker?.metrics().catch(() => undefined)
     if (text === undefined) return
-    this.#figures.fullestShare = Math.max(this.#figures.fullestShare ?? 0, fullestShare(text))
+    for (const [share, bytes] of excessOfShares(text, this.#scenario.broker)) {
+      if (bytes > 0) this.#trace?.(`the memory of ${share} is ${bytes} bytes above its limit`)
+      this.#figures.excessMiB = Math.max(this.#figures.excessMiB ?? 0, bytes / MIB)
+    }
+  }
+
+  #heldMiB(): number {
+    return (heldBufferBytes() - this.#bucket.storedBytes) / MIB
   }
 
   #newTally(): Tally {

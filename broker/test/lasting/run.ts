@@ -3,27 +3,29 @@
  *
  *   npm run dev -- sim:load CASE... [field=value...] [--trace]
  *
- * A case is a name of cases.ts. Each field of scenario.ts can be set, as in `broker=own`.
+ * A case is a name of cases.ts, or a seed of seeded.ts.
+ * Each field of scenario.ts can be set, as in `broker=own`.
  */
 import { setFlagsFromString } from 'node:v8'
 import { V8_FLAGS } from '../../../test/runner/lean.ts'
-import { breachesOf, CASES, shown } from './cases.ts'
+import { CASE_NAMES, type CaseName, caseOf } from './cases.ts'
 import { play } from './play.ts'
 import { DEFAULTS } from './scenario.ts'
+import { drawCase } from './seeded.ts'
+import { breachesOf, inWords } from './verdict.ts'
 
+const isSeed = (name: string): boolean => /^\d+$/.test(name)
 const words = process.argv.slice(2).filter(word => word !== '--trace')
 const trace = process.argv.includes('--trace') ? console.log : undefined
 const names = words.filter(word => !word.includes('='))
 const fields = words.filter(word => word.includes('=')).map(word => word.split('='))
 const unknown = [
-  ...names.filter(name => !(name in CASES)),
+  ...names.filter(name => !isSeed(name) && !CASE_NAMES.includes(name as CaseName)),
   ...fields.flatMap(([name]) => (name in DEFAULTS ? [] : name)),
 ]
 if (names.length === 0 || unknown.length > 0) {
   if (unknown.length > 0) console.error(`unknown: ${unknown.join(' ')}`)
-  console.error(
-    `cases: ${Object.keys(CASES).join(' ')}\nfields: ${Object.keys(DEFAULTS).join(' ')}`,
-  )
+  console.error(`cases: ${CASE_NAMES.join(' ')}\nfields: ${Object.keys(DEFAULTS).join(' ')}`)
   process.exit(2)
 }
 
@@ -36,12 +38,14 @@ function parsed(text: string): unknown {
 for (const flag of V8_FLAGS) setFlagsFromString(flag)
 const given = Object.fromEntries(fields.map(([name, text]) => [name, parsed(text)]))
 for (const name of names) {
-  const chosen = CASES[name]
+  const chosen = isSeed(name)
+    ? drawCase(Number(name))
+    : caseOf(name as CaseName, given.broker === 'own' ? 'own' : 'log')
+  if (isSeed(name)) console.log(`seed ${name}: ${inWords({ ...chosen.scenario, ...given })}`)
   const cpuBefore = process.cpuUsage()
   const figures = await play({ ...chosen.scenario, ...given }, trace)
   const { user, system } = process.cpuUsage(cpuBefore)
-  const all = Object.entries({ ...figures, cpuS: (user + system) / 1e6 })
-  console.log(`${name}: ${all.map(([key, value]) => `${key}=${shown(value)}`).join(' ')}`)
+  console.log(`${name}: ${inWords({ ...figures, cpuS: (user + system) / 1e6 })}`)
   for (const breach of breachesOf(figures, chosen)) {
     console.log(`  BREACH: ${breach}`)
     process.exitCode = 1

@@ -68,6 +68,8 @@ export interface Figures {
   sentMBs?: number
   upMBs?: number
   downMBs?: number
+  /** The part of both directions that is maintenance. */
+  upkeepMBs?: number
   /** During `loadS`: all requests to the bucket, those that it refused, and those for records. */
   requestsPerS?: number
   slowDownsPerS?: number
@@ -101,11 +103,13 @@ export interface Figures {
   /** The longest round of maintenance, also one that has not ended, and the rounds' failures. */
   roundMs?: number
   roundErrors?: number
+  /** Until nine of ten objects of the crumbs are unused; infinite if the load ends first. */
+  mergeMs?: number
   /** The time that close() took, and the batches that it gave up. */
   closeMs?: number
   dropped?: number
-  /** The fullest share of memory by the broker's metrics, divided by its limit. */
-  fullestShare?: number
-  /** The buffers that the process really holds at the end of `loadS`. It varies a little. */
+  /** The most by which a share of memory was above its limit, by the broker's metrics. */
+  excessMiB?: number
+  /** The buffers that the broker really holds at the end of `loadS`. It varies a little. */
   heldMiB?: number
 }

@@ -11,7 +11,6 @@ import { checkOptions, type MetastoreOptions } from '../../../src/main/options/o
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { IoThreads } from '../../../src/main/threads/io-threads.ts'
 import type { IoRequest } from '../../../src/shared/bucket/io-tasks.ts'
-import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { RepeatingStore } from '../../../src/shared/bucket/repeating-store.ts'
 import { RequestPaces } from '../../../src/shared/bucket/request-paces.ts'
 import {
@@ -34,6 +33,7 @@ import { SimWorkers } from '../../../test/simulation/nodes/sim-workers.ts'
 import { VirtualTime } from '../../../test/simulation/nodes/virtual-time.ts'
 import type { Dice } from '../../../test/support/dice.ts'
 import { checkDirectReads } from '../../src/network/direct-check.ts'
+import type { LinkBucket } from './link-bucket.ts'
 import { substituteServers } from './sockets.ts'
 
 /** No story takes an hour, unless it hangs. */
@@ -45,7 +45,7 @@ export type OpenStore = (options: Partial<MetastoreOptions>) => Promise<Metastor
 /** Runs a story. All timers and clocks are virtual until it ends. */
 export async function inVirtualProcess<T>(
   dice: Dice,
-  bucket: ObjectStore,
+  bucket: LinkBucket,
   story: (openStore: OpenStore) => Promise<T>,
 ): Promise<T> {
   // The broker makes this check once, over a real socket.
@@ -98,7 +98,8 @@ export async function inVirtualProcess<T>(
 }
 
 /** Does the work of an I/O thread. */
-async function answer({ task, deadlineMs, repeats }: IoRequest, store: ObjectStore) {
+async function answer({ task, deadlineMs, repeats }: IoRequest, linked: LinkBucket) {
+  const store = 'priority' in task && task.priority === 'upkeep' ? linked.forUpkeep : linked
   const requests: BucketRequest[] = []
   const measured = new MeasuredObjectStore(store, ended => requests.push(ended))
   const bucket = repeats

@@ -1,0 +1,43 @@
+/** While the bucket is the bottleneck, every client and maintenance still make progress. */
+import type { Mutant } from '../mutant.ts'
+
+const PRODUCERS_TEST = 'broker/test/lasting/producers.test.ts'
+const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
+
+export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
+  {
+    rule: 'a broker refuses the batches that a thin link cannot carry in time',
+    file: 'broker/src/log/upload/shedder.ts',
+    find: 'if (this.#backlog.isOverloaded) return !this.#isClosed',
+    replacement: '',
+    test: [PRODUCERS_TEST, 'the log keeps the rate of a thin link'],
+  },
+  {
+    rule: 'the interval of uploads grows while the bucket throttles',
+    file: 'broker/src/log/upload/upload-interval.ts',
+    find: 'throttledPuts === this.#throttledPuts && ',
+    replacement: '',
+    test: [PRODUCERS_TEST, 'a bucket that throttles gets larger objects'],
+  },
+  {
+    rule: "the log's interval lasts while all places of uploads are taken",
+    file: 'broker/src/leaderless/produce/uploader.ts',
+    find: 'uploads.isFull || ',
+    replacement: '',
+    test: [PRODUCERS_TEST, 'no queue grows behind slow uploads'],
+  },
+  {
+    rule: 'a consumer that pauses keeps its position behind replays',
+    file: 'broker/src/log/read/reservations.ts',
+    find: 'askedAtMs - atMs > PAUSE_MS_MAX',
+    replacement: 'askedAtMs >= atMs',
+    test: [REPLAYS_TEST, 'a consumer that pauses gets records beside replays'],
+  },
+  {
+    rule: 'maintenance reads while replays want all places',
+    file: 'broker/src/log/read/read-queue.ts',
+    find: ' || this.#places.upkeep < UPKEEP_PLACES_MIN',
+    replacement: '',
+    test: [REPLAYS_TEST, 'maintenance merges beside replays'],
+  },
+]
