@@ -41,7 +41,7 @@ export const SHORT_RUN_MUTANTS: readonly Mutant[] = [
     file: 'src/main/storage/final-upload.ts',
     find: 'tenure.endedAt < coveredAt(number)',
     replacement: 'true',
-    test: [CLUSTER, 'lost its majority and stepped down'],
+    test: ['test/store/cluster/survivor.test.ts', 'although its successor runs'],
   },
   {
     rule: 'a former leader ships no row of a later term',

@@ -5,14 +5,13 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { ClusterOptions, Metastore, MetastoreOptions } from '../../../src/index.ts'
 import { putFiles, readFiles } from '../../releases/stores.ts'
+import { Warnings } from '../../releases/warnings.ts'
 import { until } from '../../support/until.ts'
 import { PATIENT, ShortRuns, TP } from '../short-runs.ts'
 import { leadBy } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 export const NODES: readonly number[] = [1, 2, 3]
-/** What nodes say when others start or stop, or when the machine is busy. */
-const NOISE = /event loop|round trip|connect|unreachable|no progress|no leader|healthy|memory/
 
 type Times = Pick<ClusterOptions, 'electionTimeoutMs'>
 
@@ -35,21 +34,18 @@ export class SlipSite {
   /** One shard, which node 1 leads. No timer of a tail fires. */
   static async start(t: TestContext, more: Partial<MetastoreOptions> = {}): Promise<SlipSite> {
     const runs = await ShortRuns.of(t)
-    const warnings: string[] = []
-    const warn = (_: object, text: string): void => {
-      if (!NOISE.test(text)) warnings.push(text)
-    }
+    const logger = new Warnings()
     const times: Times = {}
     const cluster = await TestCluster.prepare(
       3,
       {
         ...{ objectStore: runs.bucket, durability: 'os', shards: 1, ...PATIENT },
-        logger: { debug() {}, info() {}, warn, error: warn },
+        logger,
         ...more,
       },
       { cluster: times },
     )
-    const site = new SlipSite(runs, cluster, warnings, times)
+    const site = new SlipSite(runs, cluster, logger.unusual, times)
     t.after(async () => {
       await site.kill([...cluster.nodes.keys()])
       await cluster[Symbol.asyncDispose]()

@@ -10,8 +10,10 @@ import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { readShutdown } from '../../../src/main/bootstrap/shutdown-notes.ts'
 import { withIoPool } from '../../../src/main/threads/io-pool.ts'
+import { TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { keysOf, put } from '../short-runs.ts'
+import { leadBy } from './calls.ts'
 import { NODES, SlipSite } from './slip-site.ts'
 
 const TAIL_PUTS = { method: 'put', key: /\/tail\// } as const
@@ -34,9 +36,9 @@ async function loseQuorum(site: SlipSite): Promise<void> {
 
 test('the survivor uploads what it knows as committed, in the term of those writes', async t => {
   const site = await written(t)
-  const { term } = (await site.cluster.node(1).status()).shards[0]
   await loseQuorum(site)
   const node = site.cluster.node(3)
+  const { term } = (await node.status()).shards[0]
   // As after elections that it has lost, while a leader of the older term may still ship.
   t.mock.method(engineOf(node).clusterNode.node, 'term', () => term + 5)
   await node.close()
@@ -63,7 +65,11 @@ test('the survivor warns if the bucket refuses, and uploads after a restart', as
 for (const isShipped of [false, true]) {
   const outcome = isShipped ? 'is silent if the bucket has' : 'warns if the bucket lacks'
   test(`a survivor that has forgotten a commit in a crash ${outcome} that write`, async t => {
-    const site = await written(t)
+    // Without a flush, the log has no note of a commit.
+    const site = await SlipSite.start(t)
+    if (!isShipped) site.runs.bucket.fail(TAIL_PUTS)
+    await put(site.cluster.node(1), 'a')
+    await site.settled()
     if (isShipped) await site.cluster.node(1).shipTail()
     const crash = site.snapshot([3])
     await site.kill(NODES)
@@ -75,11 +81,25 @@ for (const isShipped of [false, true]) {
   })
 }
 
+test('a former leader uploads its own writes, although its successor runs', async t => {
+  const site = await SlipSite.start(t)
+  const { bucket } = site.runs
+  // Only node 1 can put tail objects.
+  bucket.fail(TAIL_PUTS)
+  await site.stop([1])
+  await site.open([1], { objectStore: new TestBucket(bucket.inner) })
+  const node = site.cluster.node(1)
+  await leadBy(node, 1)
+  await put(node, 'a')
+  await node.close()
+  assert.deepEqual(await keysOf(await site.runs.restore(node.clusterId)), ['a'])
+})
+
 test('a follower that has a leader uploads nothing', async t => {
   const site = await SlipSite.start(t)
-  await site.stop([3])
+  await site.stop([2, 3])
   site.times.electionTimeoutMs = 600_000
-  await site.open([3])
+  await site.open([2, 3])
   await put(site.cluster.node(3), 'a')
   await site.settled()
   const node = site.cluster.node(3)
