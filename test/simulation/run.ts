@@ -1,7 +1,7 @@
 /**
- * npm run dev -- sim [--nodes | --slow | --chains | --shared] --from A --count N: runs the seeds A
- * to A + N - 1, of the Raft core, or of whole nodes: in storms, under a lasting slow condition,
- * under chains of faults, or with shared objects.
+ * npm run dev -- sim [--nodes | --slow | --chains | --shared | --slips] --from A --count N: runs the
+ * seeds A to A + N - 1, of the Raft core, or of whole nodes: in storms, under a lasting slow
+ * condition, under chains of faults, with shared objects, or with an operator's slips.
  * The first that fails ends it, with its transcript in a file. With --failovers
  * it kills a leader of many groups for each seed, and prints how long they were without one.
  */
@@ -15,6 +15,7 @@ import { SimulationFailure } from './core/failure.ts'
 import { simulate } from './core/simulation.ts'
 import { simulateNodes } from './nodes/simulation.ts'
 import { simulateSlowNodes } from './nodes/slow-play.ts'
+import { simulateProcedures } from './shared-objects/procedures/simulation.ts'
 import { simulateSharing } from './shared-objects/simulation.ts'
 
 const { values } = parseArgs({
@@ -23,6 +24,7 @@ const { values } = parseArgs({
     slow: { type: 'boolean', default: false },
     chains: { type: 'boolean', default: false },
     shared: { type: 'boolean', default: false },
+    slips: { type: 'boolean', default: false },
     failovers: { type: 'boolean', default: false },
     from: { type: 'string', default: '1' },
     count: { type: 'string', default: '1000' },
@@ -51,7 +53,7 @@ async function runSeeds(): Promise<void> {
   const sum: Record<string, number> = {}
   const ofNodes = values.slow ? simulateSlowNodes : values.nodes ? simulateNodes : undefined
   const ofSite = values.shared ? simulateSharing : values.chains ? simulateChains : undefined
-  const run = ofSite ?? ofNodes ?? simulate
+  const run = (values.slips ? simulateProcedures : undefined) ?? ofSite ?? ofNodes ?? simulate
   const startedAt = performance.now()
   for (let seed = from; seed < from + count; seed++) {
     const outcome = await run(seed)

@@ -26,6 +26,7 @@ export const MODELS: readonly string[] = [
   'test/simulation/nodes/nodes.test.ts',
   'test/simulation/nodes/progress.test.ts',
   'test/simulation/nodes/watches.test.ts',
+  'test/simulation/shared-objects/procedures/procedures.test.ts',
   'test/simulation/shared-objects/shared-objects.test.ts',
   'test/store/append/model.test.ts',
   'test/store/append/plans-model.test.ts',

@@ -2,11 +2,13 @@
  * A machine with a volume, and a supervisor that starts its node again whenever the process has
  * ended. Nobody repairs anything. A start or a running node may fail only because of a disk error in
  * the same life, or a bad bucket, and then only with UNAVAILABLE. A full disk is no such reason.
+ * An operator's slip is one, if the machine has `onRefusal`.
  */
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import type { Logger } from '../../../src/main/base/logger.ts'
 import type { RestoreRequest } from '../../../src/main/bootstrap/restore-request.ts'
 import { Engine } from '../../../src/main/node/engine.ts'
+import { openStatelessWorld } from '../../../src/main/node/stateless-world.ts'
 import { openNodeWorld } from '../../../src/main/node/world.ts'
 import {
   type CheckedOptions,
@@ -35,6 +37,7 @@ import { Volume } from './volume.ts'
 const RESTART_MS = { min: 25, max: 400 }
 /** A process that has survived a disk error for so long is restarted all the same. */
 const SURVIVAL_MS = 700
+const REFUSALS: readonly string[] = ['CONFLICT', 'UNAVAILABLE', 'CORRUPTION']
 
 export interface MachineOptions {
   readonly id: number
@@ -51,6 +54,8 @@ export interface MachineOptions {
   readonly dice: Dice
   readonly trace: Trace
   readonly onDefect: (error: unknown) => void
+  /** Gets the error that ends a start or a running node. The supervision then ends too. */
+  readonly onRefusal?: (error: MetastoreError) => void
 }
 
 /** One process. */
@@ -75,7 +80,7 @@ export class Machine {
   isSupervised = true
   /** Counts the faults that have struck: all, those in a start, and those on a full disk. */
   readonly struck = { faults: 0, inStarts: 0, whileFull: 0 }
-  readonly #options: MachineOptions
+  #options: MachineOptions
   readonly #logger: Logger
   /** The first one belongs to the present life. */
   readonly #faults: Fault[] = []
@@ -119,6 +124,12 @@ export class Machine {
     const isArmed = this.hasFaults
     this.#faults.push(...faults)
     if (!isArmed && this.#life !== undefined) this.#arm(this.#life)
+  }
+
+  /** Sets what later starts do before they open the node. */
+  setCommand(command: Pick<MachineOptions, 'restore' | 'create'>): void {
+    const { restore, create, ...others } = this.#options
+    this.#options = { ...others, ...command }
   }
 
   start(afterMs = 0): void {
@@ -181,7 +192,12 @@ export class Machine {
       ? {}
       : this.#options
     const { workers } = life
-    const open = () => openNodeWorld(options, restore).then(opened => ({ ...opened, workers }))
+    const { cluster } = options
+    const open = () =>
+      (cluster?.isStateless
+        ? openStatelessWorld(options, cluster)
+        : openNodeWorld(options, restore)
+      ).then(opened => ({ ...opened, workers }))
     const world = create ? create(life.io, options).then(open) : open()
     Engine.open(options, restore, world).then(
       engine => this.#opened(life, engine),
@@ -199,8 +215,15 @@ export class Machine {
 
   #failed(life: Life, what: string, error: unknown): void {
     if (this.host.isDying) return
-    const { dice, onDefect } = this.#options
+    const { dice, onDefect, onRefusal } = this.#options
     const { code, message } = error as MetastoreError
+    if (REFUSALS.includes(code) && onRefusal !== undefined) {
+      this.isSupervised = false
+      onRefusal(error as MetastoreError)
+      if (life.engine === undefined) this.host.die('process', message)
+      else this.#close(life, 'close')
+      return
+    }
     const isExplained =
       life.hadDiskError || (life.engine === undefined && this.bucket.wasDownAfter(life.startMs))
     const isUnavailable = error instanceof MetastoreError && code === 'UNAVAILABLE'

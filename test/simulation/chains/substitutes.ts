@@ -61,7 +61,7 @@ export function installSubstitutes(options: SubstituteOptions): () => void {
       stampVersion4(bytes)
       return formatUuid(bytes)
     },
-    randomInt: (limit: number) => dice.below(limit),
+    randomInt: (a: number, b?: number) => (b === undefined ? dice.below(a) : dice.whole(a, b - 1)),
     randomFill: (bytes: Uint8Array, done: (error: null) => void) => {
       fill(bytes)
       setImmediate(() => done(null))

@@ -33,6 +33,18 @@ export class Directory {
     for (const change of this.#pending.splice(0)) apply(change, this.#durable)
   }
 
+  /** A copy of what a process sees now, in which everything is durable. */
+  frozen(): Directory {
+    const copy = new Directory()
+    for (const [name, entry] of this.entries) {
+      const inner =
+        entry instanceof Directory ? entry.frozen() : FakeInode.of(entry.pageBytes, entry.cached)
+      copy.change([[name, inner]])
+    }
+    copy.sync()
+    return copy
+  }
+
   cutPower(keep: () => boolean): void {
     for (const change of this.#pending.splice(0)) if (keep()) apply(change, this.#durable)
     for (const [name, entry] of this.#durable) {
@@ -52,7 +64,7 @@ export class Volume {
   rejections = 0
   /** One item for each descriptor. */
   readonly opened: Entry[] = []
-  readonly #root = new Directory()
+  #root = new Directory()
 
   constructor(pageBytes: number) {
     this.pageBytes = pageBytes
@@ -133,6 +145,14 @@ export class Volume {
   /** `keep` decides for each dirty page, and each change of a name that was not synced. */
   cutPower(keep: () => boolean): void {
     this.#root.cutPower(keep)
+  }
+
+  /** @returns a function that sets the volume back to now, for a time when no process runs */
+  snapshot(): () => void {
+    const root = this.#root.frozen()
+    return () => {
+      this.#root = root.frozen()
+    }
   }
 
   /** The kernel drops the clean pages from its cache. */

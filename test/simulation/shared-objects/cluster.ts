@@ -173,7 +173,7 @@ export class Cluster {
   }
 }
 
-async function extentsOf(store: Metastore, partition: number): Promise<Extent[]> {
+export async function extentsOf(store: Metastore, partition: number): Promise<Extent[]> {
   try {
     const { extents, endOfStream } = await store.listExtents(
       partitionOf(partition),
