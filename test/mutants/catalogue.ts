@@ -35,6 +35,7 @@ import { RUN_MUTANTS } from './rules/runs.ts'
 import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
+import { SLIP_MUTANTS } from './rules/slips.ts'
 import { SPLIT_MUTANTS } from './rules/splits.ts'
 import { START_MUTANTS } from './rules/starts.ts'
 import { STATELESS_MUTANTS } from './rules/stateless.ts'
@@ -56,6 +57,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...SPLIT_MUTANTS,
+  ...SLIP_MUTANTS,
   ...RETIREMENT_MUTANTS,
   ...STATELESS_MUTANTS,
   ...MEMBER_MUTANTS,

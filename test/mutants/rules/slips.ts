@@ -1,0 +1,29 @@
+/** Each mutant takes a whole guard away, as in 0.11.0. The simulation of slips must find the loss. */
+import type { Mutant } from '../mutant.ts'
+
+const SLIPS = 'test/simulation/shared-objects/procedures/procedures.test.ts'
+
+export const SLIP_MUTANTS: readonly Mutant[] = [
+  {
+    rule: 'a retirement compares all relatives, and not only splits',
+    file: 'src/main/bootstrap/origin-checks.ts',
+    find: "const isSplit = forks.some(({ relation }) => relation === 'split')",
+    replacement:
+      "const isSplit = forks.some(({ relation }) => relation === 'split')\nif (!isSplit) return",
+    test: [SLIPS, 'any relative retires any other'],
+  },
+  {
+    rule: 'members do not go on from snapshots of their volumes',
+    file: 'src/main/bootstrap/bucket-floor.ts',
+    find: 'if (lack === undefined) continue',
+    replacement: 'continue',
+    test: [SLIPS, 'volumes return from snapshots'],
+  },
+  {
+    rule: 'no change of members takes the leader from a shard',
+    file: 'src/main/replication/group-placement.ts',
+    find: 'if (2 * silent.length >= voters.length) return silent',
+    replacement: '',
+    test: [SLIPS, 'members change beside a dead one'],
+  },
+]
