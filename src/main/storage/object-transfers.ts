@@ -14,6 +14,7 @@ import type { CallLimits } from '../threads/call-limits.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { placesOf } from '../threads/io-work.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
+import { BucketStrain } from './bucket-strain.ts'
 import { PrioritySlots } from './priority-slots.ts'
 import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
 import { type Ticket, TransferQueue } from './transfer-queue.ts'
@@ -46,8 +47,8 @@ export class ObjectTransfers {
     this.#slots = new PrioritySlots(Math.ceil(tasksAtOnce(location, ioThreads) / 2))
     if (location.type === 'directory') this.#small = new SmallTransfers(io, this.#slots)
     else if (!this.#isInMemory) {
-      const throttled = (): number => io.signs?.throttledRequests ?? 0
-      this.#paces = { put: new UpkeepPace(throttled), get: new UpkeepPace(throttled) }
+      const strain = new BucketStrain(io.signs)
+      this.#paces = { put: new UpkeepPace('put', strain), get: new UpkeepPace('get', strain) }
     }
   }
 

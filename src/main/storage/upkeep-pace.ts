@@ -1,18 +1,20 @@
 /**
  * Lets the puts or the gets of upkeep give way to those of clients, with which they share the link
  * and the bucket's limit on requests. Upkeep has a window of places (placesOfRead), as TCP has one
- * of bytes. Strain halves it: clients are late (client-delays.ts), or the bucket throttles. At the
+ * of bytes. Strain halves it: clients are late (client-delays.ts), or the bucket throttles. A
+ * broker that refuses writes keeps its puts timely, so it reports that strain itself. At the
  * smallest window, upkeep rests after each transfer. Clients never wait here.
  *
  * Invariants
  *  1. Nothing starves. Transfers begin in their order, one may always run, and a rest ends after
- *     REST_RATIO times the last transfer's time, within the limits below.
+ *     REST_RATIO times the last transfer's time, or after the gap if that is longer.
  *  2. A rest for late clients ends when they are timely again, so upkeep gets what they leave.
  *  3. After CALM_MS without strain, the window has room beside a transfer that hangs. Without
  *     clients, it then has no limit.
  */
 import { clock, type Timer } from '../../shared/clock.ts'
 import { placesOfRead } from '../threads/io-places.ts'
+import { type BucketStrain, CALM_MS } from './bucket-strain.ts'
 import { ClientDelays, type Transfer } from './client-delays.ts'
 import { WaitingLine, type Withdrawable } from './waiting-line.ts'
 
@@ -22,24 +24,28 @@ const FIRST_PLACES = 2
 const LATE_PLACES = 1
 const THROTTLED_PLACES = placesOfRead(0)
 const REST_RATIO = 7
-const REST_MS_MIN = 250
-const REST_MS_MAX = 30_000
-const CALM_MS = 10_000
+const REST_MS_MAX = 60_000
+/** One quick request at a time may still exceed a limit, so throttling puts gaps between them. */
+const GAP_MS_MIN = 20
+const GAP_MS_MAX = 3000
+const GAP_SHRINKING = 0.8
 /** Waiting transfers look so often whether the strain or the clients have gone. */
 const LOOK_MS = 1000
 const NEVER = Number.NEGATIVE_INFINITY
 
 export class UpkeepPace {
-  readonly #throttledRequests: () => number
+  readonly #kind: 'put' | 'get'
+  readonly #strain: BucketStrain
   readonly #delays = new ClientDelays()
   /** The places that each waiting transfer needs. */
   readonly #waiting = new WaitingLine<number>()
   #window = FIRST_PLACES
+  #gapMs = 0
   #taken = 0
   #clientCount = 0
   #seenThrottled = 0
   #areClientsLate = false
-  #rest = { untilMs: NEVER, isThrottled: false }
+  #rest = { untilMs: NEVER, isGap: false }
   #clientEndedAtMs = NEVER
   #upkeepEndedAtMs = NEVER
   #strainedAtMs = NEVER
@@ -47,9 +53,9 @@ export class UpkeepPace {
   #timer: Timer | undefined
   #isEnded = false
 
-  /** @param throttledRequests counts those of the whole store */
-  constructor(throttledRequests: () => number) {
-    this.#throttledRequests = throttledRequests
+  constructor(kind: 'put' | 'get', strain: BucketStrain) {
+    this.#kind = kind
+    this.#strain = strain
   }
 
   /** Runs a client's transfer at once, and notes its time. */
@@ -61,6 +67,7 @@ export class UpkeepPace {
       this.#noteClient({ tookMs: clock.monotonicMs() - begunAtMs, sizeBytes }, begunAtMs)
       return result
     } finally {
+      this.#strain.look()
       this.#clientCount--
       this.#clientEndedAtMs = clock.monotonicMs()
     }
@@ -69,7 +76,8 @@ export class UpkeepPace {
   /** @param call if it ends while the transfer waits, `work` is never called */
   async ofUpkeep<T>(sizeBytes: number, work: () => Promise<T>, call?: Withdrawable): Promise<T> {
     const places = placesOfRead(sizeBytes)
-    if (this.#isIdle) this.#seenThrottled = this.#throttledRequests()
+    this.#look()
+    if (this.#isIdle) this.#seenThrottled = this.#strain.throttledRequests
     if (this.#waiting.length === 0 && this.#hasRoom) this.#take(places)
     else {
       const turn = this.#waiting.wait(places, call)
@@ -120,12 +128,31 @@ export class UpkeepPace {
     return this.#isEnded || (!this.#isResting && this.#taken < this.#placesMax)
   }
 
+  get #isOverloaded(): boolean {
+    return this.#kind === 'put' && this.#strain.isOverloaded
+  }
+
+  /** Takes over the strain that others have met. */
+  #look(): void {
+    this.#strain.look()
+    // Each refused request is retried, so a burst must not meet a limit that is known.
+    if (this.#taken === 0 && this.#isCalm && this.#strain.isThrottling) {
+      this.#window = THROTTLED_PLACES
+      this.#gapMs = GAP_MS_MAX / 4
+      this.#strainedAtMs = clock.monotonicMs()
+    }
+    if (!this.#isOverloaded) return
+    this.#window = Math.min(this.#window, LATE_PLACES)
+    this.#strainedAtMs = clock.monotonicMs()
+  }
+
   #take(places: number): void {
     if (this.#taken === 0) this.#delays.settle(this.#pauseMs)
     this.#taken += places
   }
 
   #beginWaiting(): void {
+    this.#look()
     while (this.#waiting.length > 0 && this.#hasRoom) {
       this.#take(this.#waiting.peek() as number)
       this.#waiting.shift()?.resolve()
@@ -145,7 +172,7 @@ export class UpkeepPace {
     if (this.#areClientsLate) {
       this.#halve(LATE_PLACES)
       this.#strainedAtMs = clock.monotonicMs()
-    } else if (!this.#rest.isThrottled) {
+    } else if (!this.#rest.isGap && !this.#isOverloaded) {
       this.#rest.untilMs = NEVER
       this.#beginWaiting()
     }
@@ -153,20 +180,28 @@ export class UpkeepPace {
 
   /** The transfer still has its places. */
   #noteUpkeep(places: number, begunAtMs: number): void {
+    this.#look()
     const nowMs = clock.monotonicMs()
-    const throttled = this.#throttledRequests()
+    const throttled = this.#strain.throttledRequests
     const isThrottled = throttled !== this.#seenThrottled
     this.#seenThrottled = throttled
-    const isLate = this.#areClientsLate && !this.#isCalm
-    if (isThrottled ? this.#window <= places : isLate && this.#window <= LATE_PLACES) {
-      const restMs = Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, REST_RATIO * (nowMs - begunAtMs)))
-      this.#rest = { untilMs: nowMs + restMs, isThrottled }
-    }
+    const isLate = this.#isOverloaded || (this.#areClientsLate && !this.#isCalm)
+    this.#adaptGap(isThrottled && this.#window <= places)
+    const mustRest = isLate && this.#window <= LATE_PLACES
+    const ownMs = mustRest ? Math.min(REST_MS_MAX, REST_RATIO * (nowMs - begunAtMs)) : 0
+    const untilMs = nowMs + Math.max(ownMs, this.#gapMs)
+    if (untilMs > nowMs) this.#rest = { untilMs, isGap: ownMs <= this.#gapMs }
     if (isThrottled) {
       // Transfers from before the last halving say nothing about the new window.
       if (begunAtMs >= this.#halvedAtMs) this.#halve(THROTTLED_PLACES)
       this.#strainedAtMs = nowMs
-    } else if (!isLate && this.#strainedAtMs < begunAtMs) this.#widen(places)
+    } else if (!isLate && this.#gapMs === 0 && this.#strainedAtMs < begunAtMs) this.#widen(places)
+  }
+
+  #adaptGap(grows: boolean): void {
+    const gapMs = this.#isCalm ? 0 : this.#gapMs
+    if (grows) this.#gapMs = Math.min(GAP_MS_MAX, Math.max(GAP_MS_MIN, 2 * gapMs))
+    else this.#gapMs = gapMs < GAP_MS_MIN ? 0 : GAP_SHRINKING * gapMs
   }
 
   #halve(placesMin: number): void {

@@ -6,7 +6,7 @@
  * leads to another, so their order in memory does not matter.
  */
 
-const [THROTTLED, THROTTLED_PUTS, PUT_STEPS, PUT_PLACES, WORDS] = [0, 1, 2, 3, 4]
+const [THROTTLED, THROTTLED_PUTS, PUT_STEPS, PUT_PLACES, OVERLOADS, WORDS] = [0, 1, 2, 3, 4, 5]
 
 /** The present load of the bucket. The counts wrap around, so ask only whether they change. */
 export interface BucketLoad {
@@ -16,6 +16,11 @@ export interface BucketLoad {
   readonly putSteps: number
   /** So many calls of `objects.put()` run at a time. The others wait for them. */
   readonly putPlaces: number
+  /**
+   * Call it whenever you refuse a write because the bucket is behind. For the next ten seconds,
+   * puts with the priority 'upkeep' then keep to their least rate.
+   */
+  noteOverload(): void
 }
 
 export class BucketSigns implements BucketLoad {
@@ -45,6 +50,14 @@ export class BucketSigns implements BucketLoad {
 
   set putPlaces(count: number) {
     Atomics.store(this.words, PUT_PLACES, count)
+  }
+
+  get overloads(): number {
+    return Atomics.load(this.words, OVERLOADS) >>> 0
+  }
+
+  noteOverload(): void {
+    Atomics.add(this.words, OVERLOADS, 1)
   }
 
   noteThrottled(): void {

@@ -41,7 +41,15 @@ class Scene {
   constructor(t: TestContext, kind: Kind = 'get') {
     this.run = simulateClock(t)
     this.#kind = kind
-    const io = { run: (task: IoTask) => this.#serve(task), signs: this.signs } as IoRunner
+    // A transfer that never ends would keep the process running.
+    const ended = new Promise<null>(resolve => t.after(() => resolve(null)))
+    t.after(() => this.transfers.rejectWaiters(new MetastoreError('CLOSED', 'closed')))
+    let isOver = false
+    void ended.then(() => {
+      isOver = true
+    })
+    const run = (task: IoTask) => (isOver ? ended : Promise.race([this.#serve(task), ended]))
+    const io = { run, signs: this.signs } as IoRunner
     this.transfers = new ObjectTransfers(io, { type: 'object', store: new MemoryObjectStore() }, 2)
   }
 
@@ -170,11 +178,36 @@ test('upkeep keeps near the limit of a bucket that throttles, and never stops', 
 
   // Others use up the limit.
   const others = async (): Promise<void> => {
-    for (let i = 0; i < 1000; i++) await sleep(40).then(() => scene.signs.noteThrottled())
+    for (let i = 0; i < 5000; i++) await sleep(40).then(() => scene.signs.noteThrottled())
   }
   void others()
-  await scene.run(scene.upkeep(30, 1000, 64))
-  assert.equal(await scene.run(scene.upkeep(20, 1000, 64)), 20 * 8 * 50)
+  await scene.run(scene.upkeep(40, 1000, 64))
+  assert.equal(await scene.run(scene.upkeep(20, 1000, 64)), 20 * (3000 + 50))
+})
+
+test('upkeep begins with one request if the bucket throttles clients', async t => {
+  const scene = new Scene(t, 'put')
+  scene.requestsMax = 2
+  scene.latencyMs = () => 600
+  await scene.run(scene.clients(1000, 5))
+  await scene.run(sleep(3000))
+  const before = scene.signs.throttledRequests
+  await scene.run(scene.upkeep(16, 1000, 16))
+  assert.ok(scene.signs.throttledRequests - before < 16)
+})
+
+test('puts keep to their least rate while a broker refuses writes, and no longer', async t => {
+  const scene = new Scene(t, 'put')
+  scene.latencyMs = () => 1000
+  void scene.clients(1000, 100)
+  const refusing = async (): Promise<void> => {
+    for (let i = 0; i < 15; i++) await sleep(2000).then(() => scene.signs.noteOverload())
+  }
+  void refusing()
+  await scene.run(sleep(5000))
+  assert.equal(await scene.run(scene.upkeep(4, MIB)), 3 * 8000 + 1000)
+  await scene.run(sleep(15_000))
+  assert.equal(await scene.run(scene.upkeep(6, MIB)), 2 * 1000)
 })
 
 test('a transfer that hangs does not stop the others', async t => {

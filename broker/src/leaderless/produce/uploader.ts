@@ -66,7 +66,11 @@ export class Uploader {
     this.#parts = parts
     this.#committer = committer
     this.#interval = new UploadInterval(parts.options.uploadIntervalMs, parts.store.host?.bucket)
-    this.backlog = new UploadBacklog(() => this.#openBytes + this.#sealedBytes, this.#interval)
+    this.backlog = new UploadBacklog(
+      () => this.#openBytes + this.#sealedBytes,
+      this.#interval,
+      parts.store.host?.bucket,
+    )
     this.uploads = new OpenUploads(parts, this.backlog)
   }
 

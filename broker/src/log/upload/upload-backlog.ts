@@ -11,6 +11,7 @@
  *  3. The limits leave room for the bucket's latency. Otherwise each cut of the backlog would lower
  *     the measured rate, and so cause the next cut.
  */
+import type { BucketLoad } from 'waymark'
 import { clock } from 'waymark/internal'
 
 /** The request timeout of Java, librdkafka and kafkajs. */
@@ -49,6 +50,7 @@ export class UploadBacklog {
   endedBytes = 0
   readonly #waitingBytes: () => number
   readonly #interval: { readonly ms: number }
+  readonly #bucket: BucketLoad | undefined
   #timeoutMs = USUAL_TIMEOUT_MS
   #timeoutAt = Number.NEGATIVE_INFINITY
   #isOverloaded = false
@@ -70,7 +72,8 @@ export class UploadBacklog {
   #latencyMs = 0
 
   /** @param waitingBytes gives the bytes that are accepted, and whose upload has not begun */
-  constructor(waitingBytes: () => number, interval: { readonly ms: number }) {
+  constructor(waitingBytes: () => number, interval: { readonly ms: number }, bucket?: BucketLoad) {
+    this.#bucket = bucket
     this.#waitingBytes = waitingBytes
     this.#interval = interval
   }
@@ -124,6 +127,7 @@ export class UploadBacklog {
   onRefused(): void {
     this.#isOverloaded = true
     this.#refusedAt = clock.monotonicMs()
+    this.#bucket?.noteOverload()
   }
 
   /** An upload goes to the store. @returns the function to call at its end */

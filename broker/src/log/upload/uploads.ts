@@ -46,7 +46,7 @@ export class Uploads {
     // Awaited batches pass the unsettled ones, which are all that gathers beyond a slot.
     const waitingBytes = (): number =>
       this.admittedBytes + Math.min(this.gatheredBytes, this.window.slotBytes)
-    this.#backlog = new UploadBacklog(waitingBytes, this.interval)
+    this.#backlog = new UploadBacklog(waitingBytes, this.interval, store.host?.bucket)
     this.shedder = new Shedder(this.#backlog)
     this.queue = new FairQueue(Math.max(PASSING_BYTES_MIN, objectBytesMax * PASSING_SHARE))
     this.window = new UploadWindow(objectBytesMax, {
