@@ -1,6 +1,7 @@
 /**
  * Reads the parts of one thread's fetches. If the node has no replica of a shard, the parts that
  * follow the tails of their logs are gathered, and share a request to the leader (shared-read.ts).
+ * The other parts go there alone (fetch-crowd.ts).
  *
  * Invariants
  *  1. A part joins only a read that is not sent yet, and that has its consistency. So it sees all
@@ -15,6 +16,7 @@ import type { SteppedCalls } from '../base/stepped-calls.ts'
 import { waitUntil } from '../base/waits.ts'
 import type { NetworkTimes } from '../net/network-limit.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
+import { type CrowdRead, FetchCrowd } from './fetch-crowd.ts'
 import { areInTails } from './log-tails.ts'
 import type { Consistency } from './read-options.ts'
 import type { ApiShard } from './router.ts'
@@ -52,20 +54,27 @@ export class FetchReader {
     leader: new Map(),
     stale: new Map(),
   }
+  readonly #crowds = new Map<ApiShard, FetchCrowd>()
 
   constructor(engine: ReaderEngine) {
     this.#engine = engine
   }
 
+  /** Sets the part's `crowdRead`. */
   read(
-    shard: ApiShard,
+    part: { readonly shard: ApiShard; crowdRead: CrowdRead | undefined },
     queries: FetchQuery[],
     consistency: Consistency = 'linearizable',
-    limits?: CallLimits,
+    { limits, isPartial }: { limits: CallLimits | undefined; isPartial: boolean },
   ): Promise<ShardPlans> {
+    const { shard } = part
+    part.crowdRead = undefined
     if (shard.hasReplica()) return shard.read('planFetch', queries, undefined, consistency, limits)
     if (!mayGather(queries[0], limits) || queries.length >= QUERIES_MAX || !areInTails(queries)) {
-      return readAlone(shard, queries, consistency, limits)
+      const crowd = this.#crowds.get(shard) ?? new FetchCrowd(shard)
+      this.#crowds.set(shard, crowd)
+      part.crowdRead = crowd.read(queries, consistency, limits, isPartial)
+      return part.crowdRead.plans
     }
     const gatherer =
       this.#gatherers[consistency].get(shard) ?? this.#addGatherer(shard, consistency)

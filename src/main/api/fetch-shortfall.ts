@@ -20,7 +20,9 @@ export function shortfallOf(
 ): Shortfall | undefined {
   if (sizeBytes >= minBytes || plans.length === 0) return undefined
   let roomBytes = 0
-  for (const { queries, found, pendingRead } of parts) {
+  for (const { queries, found, pendingRead, crowdRead } of parts) {
+    // Like a budget that is spent.
+    if (crowdRead?.isCut) return undefined
     for (let i = 0; i < queries.length; i++) {
       const plan = found.plans[i]
       let leftBytes = queries[i].maxBytes

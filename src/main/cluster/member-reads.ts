@@ -13,6 +13,7 @@ import { isTransient } from '../shard/not-leading.ts'
 import { isConfirmed, ReadRoute, type ReadSite } from '../shard/read-route.ts'
 import type { Consistency, RoutedRead } from '../shard/routed-read.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
+import { BARRIER_READ } from './barrier-read.ts'
 import type { LeaderClient } from './leader-client.ts'
 import { CONSISTENCIES } from './member-requests.ts'
 import type { Members } from './members.ts'
@@ -129,12 +130,7 @@ export class MemberReads implements ReadSite {
     }
     // An empty read confirms the leader. Once this node knows that leader's term, it sends no read
     // to a leader of an older term.
-    const empty: RoutedRead = {
-      name: 'findByOffsets',
-      args: [],
-      consistency: 'linearizable',
-      limits,
-    }
+    const empty: RoutedRead = { ...BARRIER_READ, consistency: 'linearizable', limits }
     const confirmAt = async (leader: number, dueMs: number): Promise<boolean> => {
       await this.#send(empty, encode(empty), leader, dueMs)
       return (await members.search.exchange(leader))?.[number].nodeId === leader

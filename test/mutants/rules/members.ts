@@ -1,7 +1,8 @@
-/** What keeps an operator's slip from harming the members of a cluster. */
+/** What keeps an operator's slip or a crowd from harming the members of a cluster. */
 import type { Mutant } from '../mutant.ts'
 
 const PLACEMENT = 'test/main/replication/group-placement.test.ts'
+const CROWD = 'test/main/api/fetch-crowd.test.ts'
 const GATE = 'test/main/net/bucket-gate.test.ts'
 const CHANGES = 'test/simulation/nodes/member-changes.test.ts'
 
@@ -61,5 +62,19 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     find: ' || !evidence.keeps(id)',
     replacement: '',
     test: [GATE, 'a member that closes'],
+  },
+  {
+    rule: 'a crowd shortens only the plans of late partitions',
+    file: 'src/main/api/fetch-crowd.ts',
+    find: 'this.#late.has(keyOf(one))',
+    replacement: 'true',
+    test: [CROWD, 'only partial fetches of late partitions'],
+  },
+  {
+    rule: 'a crowd shortens only partial fetches',
+    file: 'src/main/api/fetch-crowd.ts',
+    find: 'mayCut && isInCrowd',
+    replacement: 'isInCrowd',
+    test: [CROWD, 'only partial fetches of late partitions'],
   },
 ]
