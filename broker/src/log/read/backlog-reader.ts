@@ -107,7 +107,8 @@ export class BacklogReader {
   async readAhead(backlogs: readonly Backlog[]): Promise<void> {
     const outcomes = mapInTurns(backlogs, backlog => backlog.outcomes())
     await andThen(outcomes, all => inTurns(this.#loader.leaving(backlogs[0].attempt, all)))
-    const served = backlogs.filter(({ servedBytes, hasMore }) => servedBytes > 0 && hasMore)
+    // Partitions that the answer had no room for have a share too, as the next fetch reads them.
+    const served = backlogs.filter(({ late, hasMore }) => late === undefined && hasMore)
     const replays = await inTurns(this.#ahead.following(served, this.#pieces.sizeBytesMax / 2))
     const large = served.filter(({ servedBytes }) => servedBytes >= LARGE_BYTES_MIN)
     if (large.length > 0) {
