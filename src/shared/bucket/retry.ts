@@ -38,6 +38,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1
  */
 const UNCOUNTED_ATTEMPTS = 2
 
+/** One throttled request is chance. From the second on, the pause doubles so many times more. */
+const THROTTLED_DOUBLINGS = 2
+
 const STEP_ATTEMPTS_MAX = 4
 
 const FINAL_CODES: ReadonlySet<ErrorCode> = new Set([
@@ -87,7 +90,8 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
       signal?.throwIfAborted()
       if (!(options.isRetryable ?? isRetryable)(error)) throw error
       if (count <= UNCOUNTED_ATTEMPTS) endsAt += attempt.movedAt - attempt.startedAt
-      const pauseMs = random() * backoffMs(count, baseDelayMs, maxDelayMs)
+      const doublings = count > 1 && isThrottling(error) ? count + THROTTLED_DOUBLINGS : count
+      const pauseMs = random() * backoffMs(doublings, baseDelayMs, maxDelayMs)
       const isLate = clock.monotonicMs() + pauseMs >= endsAt
       if (!attempt.isStopped) reported = error
       if (count >= attemptsMax || isLate) throw givenUp(count, deadlineMs, error, reported)
