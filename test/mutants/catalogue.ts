@@ -34,6 +34,7 @@ import { RETIREMENT_MUTANTS } from './rules/retirements.ts'
 import { RUN_MUTANTS } from './rules/runs.ts'
 import { SHARED_OBJECT_MUTANTS } from './rules/shared-objects.ts'
 import { SHARED_WORK_MUTANTS } from './rules/shared-work.ts'
+import { SHEDDING_MUTANTS } from './rules/shedding.ts'
 import { SHORT_RUN_MUTANTS } from './rules/short-runs.ts'
 import { SLIP_MUTANTS } from './rules/slips.ts'
 import { SPLIT_MUTANTS } from './rules/splits.ts'
@@ -71,6 +72,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...BROKER_CONFIRMATION_MUTANTS,
   ...PROGRESS_MUTANTS,
   ...SHARED_WORK_MUTANTS,
+  ...SHEDDING_MUTANTS,
   ...ISOLATION_MUTANTS,
   ...CONNECTION_MUTANTS,
   ...BUCKET_SAFETY_MUTANTS,

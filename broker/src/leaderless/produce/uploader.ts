@@ -7,8 +7,8 @@
  *  1. A shard's batches take their place among its commits when they are sealed.
  *  2. A shared id may wait for any shard. If it is late, each shard gets an object of its own.
  *  3. An object is in the cache before it is committed, and only the cache holds it from then on.
- *  4. An interval lasts until the store has a place for its upload. So a slow bucket gets larger
- *     objects, and no queue of small ones.
+ *  4. An interval lasts while its upload would only wait, in the store or on the link. So a slow
+ *     bucket gets larger objects, and no queue of small ones.
  */
 import { type AppendBatch, roomOf } from 'waymark'
 import { clock, copyBytes, networkLimitMs, type Timer } from 'waymark/internal'
@@ -83,7 +83,8 @@ export class Uploader {
     section.sizeBytes += entry.sizeBytes
     this.#openBytes += entry.sizeBytes
     const objectBytes = this.#isSharing ? this.#openBytes : section.sizeBytes
-    if (objectBytes < options.objectBytesMax && section.entries.length < BATCHES_MAX) {
+    const objectBytesMax = Math.min(options.objectBytesMax, this.backlog.objectBytes)
+    if (objectBytes < objectBytesMax && section.entries.length < BATCHES_MAX) {
       this.#timer ??= clock.setTimeout(() => void this.#endInterval(), this.#interval.ms)
     } else if (this.#isSharing) this.sealAll()
     else this.#seal([section])
@@ -92,11 +93,14 @@ export class Uploader {
   async #endInterval(): Promise<void> {
     if (this.#isHeld) return
     this.#isHeld = true
-    const { uploads } = this
-    while (uploads.isFull || (!uploads.isIdle && this.#interval.isStretched))
-      await uploads.ended.wait()
+    while (this.#mustWait) await this.uploads.ended.wait()
     this.#isHeld = false
     this.sealAll()
+  }
+
+  get #mustWait(): boolean {
+    const { uploads, backlog } = this
+    return uploads.isFull || (!uploads.isIdle && (this.#interval.isStretched || backlog.isBusy))
   }
 
   sealAll(): void {

@@ -3,29 +3,29 @@
  * clients, which retry. The broker keeps only their *places*: for each producer and partition,
  * since when its first refused batch has waited.
  *
- * A batch is taken when its producer's bytes, refused or under way, would have passed at an equal
- * share of the bucket's rate in the time since its place was made. The backlog's pressure scales
- * the share, and so holds the backlog between its marks.
+ * A batch is taken when it and its producer's earlier bytes, refused or under way, would have
+ * passed at an equal share of the bucket's rate since its place was made. The backlog's pressure
+ * scales the share, and so holds the backlog between its marks.
  *
  * Invariants
- *  1. Busy producers get equal bytes, and a producer below its share is not refused.
+ *  1. Busy producers get equal bytes, and a producer far below its share is not refused.
  *  2. Nobody starves: a place grows older with each refusal, and the pressure is finite whenever
  *     the backlog can be committed in time. So a producer's partitions are served oldest first.
- *  3. No batch is taken behind a refused one until that has come again, or its producer has given
- *     it up. Without idempotence, the batches' timestamps tell their order.
+ *  3. No batch is taken behind a refused one of its place (refused-line.ts).
  *  4. A refusal is answered after a pause, because clients send the whole batch again at once.
  *  5. At most PLACES_MAX places are kept. The one that was not asked for longest goes first.
  */
 import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { follows } from '../producers/producers.ts'
+import { RefusedLine } from './refused-line.ts'
 import { patienceOf, type UploadBacklog } from './upload-backlog.ts'
 
 export const PLACES_MAX = 50_000
 /** These count in clients' timeouts. librdkafka may take long to get round its partitions. */
 const PAUSE = 1 / 15
 const PLACE_KEPT = 4
+const SLOWEST_AT_FIRST = 3 / 4
 
 /** One error serves all refusals, because a stack trace would be most of their cost. */
 export const SHED: KafkaError = new KafkaError(
@@ -52,16 +52,12 @@ interface Place {
   readonly producer: Producer
   readonly partition: string
   readonly madeAt: number
-  askedAt: number
-  /** The first refused batch. Its position is its sequence, or without idempotence its time. */
-  epoch: number
-  position: number
-  sizeBytes: number
-  /** Its refusal is answered at the first time. By the second, its retry should have come. */
-  answeredAt: number
-  heldUntil: number
-  /** The sequence of the last batch that was refused behind it. */
-  lastHeld: number | undefined
+  readonly askedAt: number
+  /** That of its first batch. */
+  readonly sizeBytes: number
+  /** Its producer's other bytes when it was made. Later ones do not delay it. */
+  readonly aheadBytes: number
+  readonly line: RefusedLine
 }
 
 export class Shedder {
@@ -73,6 +69,8 @@ export class Shedder {
   #sum = 0
   #squares = 0
   #pause: { readonly endsAt: number; readonly ended: Promise<void>; end(): void } | undefined
+  /** The batch that has waited longest for its result in this overload, and when it got that. */
+  #slowest: { readonly tookMs: number; readonly at: number } | undefined
   #isClosed = false
 
   constructor(backlog: UploadBacklog) {
@@ -83,6 +81,7 @@ export class Shedder {
   isShedding(timeoutMs: number | undefined): boolean {
     this.#backlog.onRequest(patienceOf(timeoutMs))
     if (this.#backlog.isOverloaded) return !this.#isClosed
+    this.#slowest = undefined
     if (this.#places.size > 0) for (const place of this.#places) this.#forget(place)
     return false
   }
@@ -97,41 +96,39 @@ export class Shedder {
     const sizeBytes = offer.batch.bytes.length
     const producer = this.#producerOf(offer)
     const place = producer.places.get(offer.partition)
-    if (place !== undefined && holdsBack(offer.batch, place, now)) return undefined
-    const demandBytes = producer.sizeBytes - (place?.sizeBytes ?? 0) + sizeBytes
+    if (this.#holdsBack(place, offer.batch, now)) return undefined
+    const otherBytes = producer.sizeBytes - (place?.sizeBytes ?? 0)
+    const demandBytes = Math.min(otherBytes, place?.aheadBytes ?? otherBytes) + sizeBytes
     if (needsRoom && !this.#isDue(demandBytes, now - (place?.madeAt ?? now))) {
       this.refuse(offer)
       return undefined
     }
     this.#add(producer, sizeBytes)
     if (place !== undefined) this.#forget(place)
-    return () => this.#add(producer, -sizeBytes)
+    if (place?.line.pass(offer.batch, now)) {
+      this.#keep({ ...place, madeAt: now, askedAt: now, aheadBytes: producer.sizeBytes })
+    }
+    return () => {
+      this.#add(producer, -sizeBytes)
+      const at = clock.monotonicMs()
+      if (at - now > this.#slowestMs(at)) this.#slowest = { tookMs: at - now, at }
+    }
   }
 
   /** The batch is refused because the bucket is behind. Its producer keeps a place for it. */
   refuse(offer: Offer): void {
     const { partition, batch } = offer
     const now = clock.monotonicMs()
-    const backlog = this.#backlog
-    backlog.onRefused()
+    this.#backlog.onRefused()
+    this.#slowest ??= { tookMs: SLOWEST_AT_FIRST * this.#backlog.timeoutMs, at: now }
     const producer = this.#producerOf(offer)
     const before = producer.places.get(partition)
-    if (before !== undefined && holdsBack(batch, before, now)) return
-    const answeredAt = this.#pause?.endsAt ?? now + PAUSE * backlog.timeoutMs
-    // The response follows those of the connection's batches that were taken.
-    const lateMs = 2 * backlog.waitMs + PAUSE * backlog.timeoutMs
-    // Without sequences, a retry may look like a later batch, so the hold must not be too long.
-    const heldMs =
-      batch.producerId < 0 ? Math.min(lateMs, backlog.timeoutMs / 2) : backlog.timeoutMs
-    const place: Place = {
-      ...{ producer, partition, madeAt: before?.madeAt ?? now, askedAt: now },
-      ...{ epoch: batch.producerEpoch, position: positionOf(batch), sizeBytes: batch.bytes.length },
-      ...{ answeredAt, heldUntil: answeredAt + heldMs, lastHeld: undefined },
-    }
-    this.#add(producer, place.sizeBytes)
+    if (this.#holdsBack(before, batch, now)) return
     if (before !== undefined) this.#forget(before)
-    producer.places.set(partition, place)
-    this.#places.add(place)
+    const { madeAt = now, aheadBytes = producer.sizeBytes, line = new RefusedLine() } = before ?? {}
+    const sizeBytes = batch.bytes.length
+    line.begin(batch, this.#pause?.endsAt ?? now + PAUSE * this.#backlog.timeoutMs)
+    this.#keep({ producer, partition, madeAt, askedAt: now, sizeBytes, aheadBytes, line })
     this.#forgetOld(now)
   }
 
@@ -160,6 +157,23 @@ export class Shedder {
     this.#pause?.end()
   }
 
+  /**
+   * A refusal is sent after the results of its connection's earlier batches. Without sequences, a
+   * retry may look like a later batch, so a line must not hold for much longer than that.
+   */
+  #holdsBack(place: Place | undefined, batch: RecordBatch, now: number): boolean {
+    if (place === undefined) return false
+    const { timeoutMs } = this.#backlog
+    const lateMs = batch.producerId < 0 ? this.#slowestMs(now) + PAUSE * timeoutMs : timeoutMs
+    return place.line.holdsBack(batch, now, Math.min(lateMs, timeoutMs))
+  }
+
+  /** It fades slowly, because the next slow batch shows only when its result comes. */
+  #slowestMs(now: number): number {
+    const { tookMs = 0, at = now } = this.#slowest ?? {}
+    return tookMs * Math.exp((at - now) / (2 * this.#backlog.timeoutMs))
+  }
+
   #isDue(demandBytes: number, waitedMs: number): boolean {
     const { pressure, rate, waitMs } = this.#backlog
     if (pressure === 0) return true
@@ -182,6 +196,12 @@ export class Shedder {
     if (this.#sum === 0) this.#squares = 0
   }
 
+  #keep(place: Place): void {
+    this.#places.add(place)
+    place.producer.places.set(place.partition, place)
+    this.#add(place.producer, place.sizeBytes)
+  }
+
   #forget(place: Place): void {
     this.#places.delete(place)
     place.producer.places.delete(place.partition)
@@ -195,21 +215,4 @@ export class Shedder {
       this.#forget(place)
     }
   }
-}
-
-function positionOf(batch: RecordBatch): number {
-  return batch.producerId < 0 ? batch.firstTimestamp : batch.baseSequence
-}
-
-/** Whether the batch must wait for the place's own. It notes a batch that does. */
-function holdsBack(batch: RecordBatch, place: Place, now: number): boolean {
-  if (now >= place.heldUntil || batch.producerEpoch !== place.epoch) return false
-  // Batches may share a timestamp, but none is a retry before the refusal was answered.
-  if (batch.producerId < 0) return now < place.answeredAt || batch.firstTimestamp > place.position
-  const { baseSequence } = batch
-  if (!follows(baseSequence, place.position)) return false
-  // Producers retry in order, so a retry that skips the first batch shows that it was given up.
-  if (place.lastHeld !== undefined && !follows(baseSequence, place.lastHeld)) return false
-  place.lastHeld = baseSequence
-  return true
 }

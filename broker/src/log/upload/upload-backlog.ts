@@ -31,11 +31,16 @@ const CALM = 1 / 2
 /** In an overload, all batches are taken below the low mark. The high one is so much above it. */
 const LOW_MIN = 1 / 10
 const LOW_MAX = 1 / 2
-const SPAN = 1 / 5
+const SPAN = 1 / 6
 /** From this wait on, no batch is taken. */
 const HOPELESS = 3 / 4
+/** An object alone takes the link so long. */
+const OBJECT_TIME = 1 / 15
+const OBJECT_BYTES_MIN = 256 * 1024
 
-const PRESSURE_MAX = 16
+/** Above the high mark, the pressure doubles with each such part of the span. */
+const DOUBLING = 1 / 10
+const PRESSURE_MAX = 64
 /** So few bytes are no overload, and the time of their upload is the bucket's latency. */
 const LIGHT_BYTES = 1024 * 1024
 
@@ -99,13 +104,28 @@ export class UploadBacklog {
     return Math.max(stillMs, this.rate > 0 ? this.#sizeBytes / this.rate : 0)
   }
 
-  /** How choosy to be: 0 up to the low mark, 1 halfway to the high one, and infinite at the end. */
+  /** How choosy to be: 0 up to the low mark, 2 at the high one, and infinite at the end. */
   get pressure(): number {
     const [waitMs, lowMs] = [this.waitMs, this.#lowMs]
     if (waitMs <= lowMs) return 0
     if (waitMs >= HOPELESS * this.#timeoutMs) return Number.POSITIVE_INFINITY
-    const leftMs = lowMs + SPAN * this.#timeoutMs - waitMs
-    return leftMs > 0 ? Math.min(PRESSURE_MAX, (waitMs - lowMs) / leftMs) : PRESSURE_MAX
+    // A steep slope would favour whoever asks just after an upload has ended.
+    const spans = (waitMs - lowMs) / (SPAN * this.#timeoutMs)
+    return spans <= 1 ? 2 * spans : Math.min(PRESSURE_MAX, 2 * 2 ** ((spans - 1) / DOUBLING))
+  }
+
+  /**
+   * In an overload, objects should have this size. Uploads share the link, so a larger one would
+   * end long after its successors, whose commits wait for it.
+   */
+  get objectBytes(): number {
+    if (!this.#isOverloaded || this.rate === 0) return Number.POSITIVE_INFINITY
+    return Math.max(OBJECT_BYTES_MIN, this.rate * OBJECT_TIME * this.#timeoutMs)
+  }
+
+  /** Whether an overloaded link is so busy that a further small object would gain nothing. */
+  get isBusy(): boolean {
+    return this.#uploadingBytes >= this.objectBytes + this.rate * this.#latencyMs
   }
 
   /** In an overload, the bytes above the low mark. */
@@ -184,7 +204,9 @@ export class UploadBacklog {
 
   #judge(now: number): void {
     const sizeBytes = this.#sizeBytes
-    if (this.endedBytes >= this.#markBytes || sizeBytes === 0) {
+    // Batches may leave the backlog without an upload.
+    this.#markBytes = Math.min(this.#markBytes, this.endedBytes + sizeBytes)
+    if (this.endedBytes >= this.#markBytes) {
       this.#markBytes = this.endedBytes + sizeBytes
       this.#markedAt = now
     }

@@ -17,8 +17,6 @@ import { UploadWindow } from './upload-window.ts'
 /** Small batches that pass the queue may have this part of an object. */
 const PASSING_SHARE = 1 / 4
 const PASSING_BYTES_MIN = 256 * 1024
-/** In an overload, a slot takes the link this part of the clients' timeout. */
-const SLOT_TIME = 1 / 15
 
 /** A run (shard-log.ts). */
 interface Gatherer {
@@ -94,16 +92,9 @@ export class Uploads {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     } finally {
       onEnded?.(isStored)
-      this.#fitSlots()
+      this.window.slotBytesMax = this.#backlog.objectBytes
       counted.onEnded()
     }
-  }
-
-  /** A batch waits for a few slots even when nothing is queued. */
-  #fitSlots(): void {
-    const { isOverloaded, rate, timeoutMs } = this.#backlog
-    const fits = isOverloaded && rate > 0
-    this.window.slotBytesMax = fits ? rate * SLOT_TIME * timeoutMs : Number.POSITIVE_INFINITY
   }
 }
 
