@@ -22,7 +22,7 @@ import { repeated } from './upgrade-under-load.ts'
 const EXTRA = 5
 /** More than EXTRA, so that one request for each shard exceeds it. */
 const SHARDS = 8
-const WRITES = 20
+const WRITES = 10
 const ATTEMPTS = 4
 const TP = partitionOf(0)
 const OPTIONS = {
@@ -81,7 +81,8 @@ async function measureWrites(where: string, store: Metastore, measure: Measure):
     if (isShipped) await repeated(() => store.shipTail({ shard: store.shardOf(TP) }))
   }
   await write(true)
-  for (const isShipped of [false, true]) {
+  // The least of each kind counts, because a shard may move to its preferred leader meanwhile.
+  for (const isShipped of [false, true, false, true, false, true]) {
     await measure(`${WRITES} writes ${where}${isShipped ? ', each shipped' : ''}`, 0, async () => {
       for (let i = 0; i < WRITES; i++) await write(isShipped)
     })

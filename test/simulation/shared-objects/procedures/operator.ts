@@ -48,7 +48,7 @@ export class Operator {
   /** It has three members, and is healthy between two procedures. */
   production: Deployment
   readonly #options: Partial<MetastoreOptions>
-  readonly #warnings = new Warnings()
+  readonly #warnings = new Warnings('virtual')
 
   constructor(site: Site) {
     const { dice } = site
