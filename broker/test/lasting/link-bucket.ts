@@ -14,8 +14,8 @@ import type {
 import { clock, sleep } from '../../../src/shared/clock.ts'
 
 const STEP_MS = 20
-/** A client learns of progress when a socket's buffer has moved. */
-const PROGRESS_BYTES = 16 * 1024
+/** A client notices each packet that it gets, but only larger steps of a socket's send buffer. */
+const PROGRESS_BYTES = { up: 16 * 1024, down: 1460 }
 
 export interface Link {
   /** The transfers of each direction share this bandwidth evenly. */
@@ -35,19 +35,13 @@ export const FREE_LINK: Link = {
   ...{ putMs: 0, getMs: 0, slowEvery: 0, slowMs: 0 },
 }
 
-interface Caller extends CallOptions {
-  readonly isUpkeep?: boolean
-}
-
-const UPKEEP: Caller = { isUpkeep: true }
-
 type Counts = Record<
   'requests' | 'puts' | 'gets' | 'slowDowns' | `${'up' | 'down' | 'upkeep'}MB`,
   number
 >
 
 interface Transfer {
-  readonly isUpkeep: boolean | undefined
+  readonly isUpkeep: boolean
   leftBytes: number
   unreportedBytes: number
   readonly onProgress: (() => void) | undefined
@@ -59,13 +53,19 @@ class Direction {
   upkeepBytes = 0
   readonly #transfers = new Set<Transfer>()
   readonly #bytesPerMs: () => number
+  readonly #progressBytes: number
   #isMoving = false
 
-  constructor(bytesPerMs: () => number) {
+  constructor(progressBytes: number, bytesPerMs: () => number) {
+    this.#progressBytes = progressBytes
     this.#bytesPerMs = bytesPerMs
   }
 
-  async carry(sizeBytes: number, { signal, onProgress, isUpkeep }: Caller): Promise<void> {
+  async carry(
+    sizeBytes: number,
+    isUpkeep: boolean,
+    { signal, onProgress }: CallOptions,
+  ): Promise<void> {
     signal?.throwIfAborted()
     if (this.#bytesPerMs() === Number.POSITIVE_INFINITY) {
       this.#count(sizeBytes, isUpkeep)
@@ -87,7 +87,7 @@ class Direction {
     })
   }
 
-  #count(bytes: number, isUpkeep: boolean | undefined): void {
+  #count(bytes: number, isUpkeep: boolean): void {
     this.movedBytes += bytes
     if (isUpkeep) this.upkeepBytes += bytes
   }
@@ -115,7 +115,7 @@ class Direction {
       if (transfer.leftBytes <= 0) {
         this.#transfers.delete(transfer)
         transfer.done()
-      } else if (transfer.unreportedBytes >= PROGRESS_BYTES) {
+      } else if (transfer.unreportedBytes >= this.#progressBytes) {
         transfer.unreportedBytes = 0
         transfer.onProgress?.()
       }
@@ -128,11 +128,12 @@ export class LinkBucket implements ObjectStore {
   /** The bytes of all objects that are in memory. */
   storedBytes = 0
   readonly #store: ObjectStore
-  readonly #up = new Direction(() => 1000 * this.link.linkMBs)
-  readonly #down = new Direction(() => 1000 * this.link.linkMBs)
+  readonly #up = new Direction(PROGRESS_BYTES.up, () => 1000 * this.link.linkMBs)
+  readonly #down = new Direction(PROGRESS_BYTES.down, () => 1000 * this.link.linkMBs)
   readonly #counts = { requests: 0, puts: 0, gets: 0, slowDowns: 0 }
   /** When each object of records can be stored at the earliest, while some are slow. */
   readonly #slowUntil = new Map<string, number>()
+  readonly #upkeepKeys: string[] = []
   #tokens = 0
   #tokensAt = 0
 
@@ -149,13 +150,11 @@ export class LinkBucket implements ObjectStore {
     }
   }
 
-  /** The same bucket. Its bytes count as those of maintenance. */
-  readonly forUpkeep: ObjectStore = {
-    put: (key, body, options) => this.put(key, body, { ...options, ...UPKEEP }),
-    get: (key, options) => this.get(key, { ...options, ...UPKEEP }),
-    head: (key, options) => this.head(key, options),
-    list: (prefix, options) => this.list(prefix, options),
-    delete: (keys, options) => this.delete(keys, options),
+  /** Until the work ends, the transfers of this key count as those of maintenance. */
+  async asUpkeep<T>(key: string, work: () => Promise<T>): Promise<T> {
+    const keys = this.#upkeepKeys
+    keys.push(key)
+    return await work().finally(() => keys.splice(keys.indexOf(key), 1))
   }
 
   async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
@@ -163,7 +162,7 @@ export class LinkBucket implements ObjectStore {
       this.#counts.puts++
       await this.#straggle(key, options)
     }
-    await this.#up.carry(body.length, options)
+    await this.#up.carry(body.length, this.#upkeepKeys.includes(key), options)
     await this.#request(this.link.putMs, options)
     const answer = await this.#store.put(key, body, options)
     if (answer === 'created') this.storedBytes += body.length
@@ -177,7 +176,7 @@ export class LinkBucket implements ObjectStore {
     if (info === null) return null
     // The bytes are read last, so those on their way do not count as the broker's memory.
     const { start, end } = rangeWithin(info.sizeBytes, options)
-    await this.#down.carry(end - start, options)
+    await this.#down.carry(end - start, this.#upkeepKeys.includes(key), options)
     return await this.#store.get(key, options)
   }
 

@@ -23,7 +23,8 @@ export function drawCase(seed: number): Case {
   const drawn: Partial<Scenario> = {
     ...{ seed, broker, client, width, producers, idempotent: dice.chance(65) },
     ...{ shards: dice.pick([1, 3, 4]), sharedObjects: dice.chance(70) },
-    ...{ bufferMiB: dice.pick([16, 128]), cacheMiB: dice.pick([8, 16]) },
+    // A new GET may wait for a cache full of others.
+    ...{ bufferMiB: dice.pick([16, 128]), cacheMiB: Math.round(dice.pick([20, 32]) * rateMBs) },
     ...dice.pick([{}, {}, { putMs: 300, getMs: 150 }]),
     ...(isThrottled
       ? { requestsPerS: dice.whole(6, 10), linkMBs: 4 * rateMBs, offerMBs: rateMBs }
@@ -34,13 +35,16 @@ export function drawCase(seed: number): Case {
     ...{ replays: dice.whole(2, 5), replayWidth: dice.whole(2, 4), backlog: 16 },
     ...{ backlogBytes: rateMBs * 500_000, backlogSharing: dice.pick([1, 1, 4]) },
     ...{ pauseMs: dice.pick([2000, 5000, 10_000]) },
-    ...{ crumbs: dice.whole(20, 50), crumbWidth: dice.whole(1, 3) },
+    // While the bucket throttles, maintenance may make only one request in three seconds.
+    crumbs: dice.whole(20, isThrottled ? 22 : 50),
+    crumbWidth: dice.whole(1, isThrottled ? 1 : 3),
   }
   const { bufferMiB, cacheMiB, closes, calmMBs } = { ...DEFAULTS, ...drawn }
   return {
     scenario: drawn,
     least: {
-      ...{ ackedMBs: (isThrottled ? 0.6 : 0.7) * rateMBs, fairness: 0.3 },
+      // On so thin a link, one PUT of the broker's upkeep can last for all of `loadS`.
+      ...{ ackedMBs: (broker === 'own' ? 0.6 : 0.7) * rateMBs, fairness: 0.3 },
       calmAckedMBs: 0.8 * calmMBs,
       // Its round also has all that the producers write, so it cannot end during the load.
       ...(broker === 'own' && { upkeepMBs: 0.01 * rateMBs }),

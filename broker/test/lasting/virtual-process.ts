@@ -10,7 +10,7 @@ import { openNodeWorld } from '../../../src/main/node/world.ts'
 import { checkOptions, type MetastoreOptions } from '../../../src/main/options/options.ts'
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { IoThreads } from '../../../src/main/threads/io-threads.ts'
-import type { IoRequest } from '../../../src/shared/bucket/io-tasks.ts'
+import type { IoRequest, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import { RepeatingStore } from '../../../src/shared/bucket/repeating-store.ts'
 import { RequestPaces } from '../../../src/shared/bucket/request-paces.ts'
 import {
@@ -73,7 +73,13 @@ export async function inVirtualProcess<T>(
     surroundings: () => ({ disk }) as Surroundings,
   })
   // The pool stays real, because it repeats slow requests and counts them. Only its threads go.
-  Object.assign(IoPool.prototype, { run, close })
+  Object.assign(IoPool.prototype, {
+    close,
+    run(this: IoPool, task: IoTask) {
+      const work = () => run.call(this, task)
+      return task.priority === 'upkeep' && 'key' in task ? bucket.asUpkeep(task.key, work) : work()
+    },
+  })
   Object.assign(IoThreads.prototype, { run: (request: IoRequest) => answer(request, bucket) })
   const restoreServers = substituteServers()
   try {
@@ -98,8 +104,7 @@ export async function inVirtualProcess<T>(
 }
 
 /** Does the work of an I/O thread. */
-async function answer({ task, deadlineMs, repeats }: IoRequest, linked: LinkBucket) {
-  const store = 'priority' in task && task.priority === 'upkeep' ? linked.forUpkeep : linked
+async function answer({ task, deadlineMs, repeats }: IoRequest, store: LinkBucket) {
   const requests: BucketRequest[] = []
   const measured = new MeasuredObjectStore(store, ended => requests.push(ended))
   const bucket = repeats

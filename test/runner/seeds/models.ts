@@ -5,6 +5,7 @@ export const MODELS: readonly string[] = [
   'broker/test/groups/consumer/group-property.test.ts',
   'broker/test/groups/group-property.test.ts',
   'broker/test/leaderless/maintain-model.test.ts',
+  'broker/test/lasting/seeds.test.ts',
   'broker/test/leaderless/model/model.test.ts',
   'broker/test/log/batch-property.test.ts',
   'broker/test/markers/model.test.ts',

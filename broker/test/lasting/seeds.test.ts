@@ -1,0 +1,25 @@
+/**
+ * Goal: producers, replays, a consumer with pauses, maintenance and a close() that share a full or
+ * throttled link each make progress in time, and memory stays within its limits.
+ * Method: the rig in virtual time (README.md), with the cases and bounds of seeded.ts. Odd seeds
+ * have the log, and even ones Waymark's broker.
+ * @slow
+ */
+import test from 'node:test'
+import { runSeeds, seedCount } from '../../../test/support/seeds.ts'
+import { drawCase } from './seeded.ts'
+import { expectBounds } from './verdict.ts'
+
+test('all who share a full link make progress', () =>
+  runSeeds({
+    count: seedCount('LASTING_SEEDS', 15),
+    least: { refusing: 0.2, throttled: 0.1, closed: 0.2 },
+    async run(seed) {
+      const figures = await expectBounds(drawCase(seed), String(seed))
+      return {
+        refusing: Number(Boolean(figures.refused)),
+        throttled: Number(Boolean(figures.slowDownsPerS)),
+        closed: Number(figures.closeMs !== undefined),
+      }
+    },
+  }))
