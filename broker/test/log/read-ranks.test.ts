@@ -87,11 +87,12 @@ test('new records and first extents pass the backlog of another fetch', TIMEOUT,
 })
 
 /** Reads of a whole place each. */
-function heldPlaces(room?: Room) {
+function heldPlaces(room?: Room, bucket?: { throttledPuts: number }) {
   const begun: { turn: Turn; rank: Rank; priority: Priority; end(): void }[] = []
   const places = new ReadQueue(
     (turn, priority) => new Promise(end => begun.push({ turn, rank: turn.rank, priority, end })),
     room,
+    bucket,
   )
   let sinceMs = 0
   const run = (rank: Rank, count: number, sizeBytes = MIB): void => {
@@ -162,6 +163,23 @@ test('beside consumers of new records a backlog starts slowly, and leaves a quar
   assert.deepEqual(await tripsOf(9), [1, 8])
   t.mock.timers.tick(3000)
   assert.deepEqual(await tripsOf(200), [128, 72])
+})
+
+test('backlogs give way while the bucket throttles puts, and recover', async t => {
+  mockClock(t)
+  const bucket = { throttledPuts: 0 }
+  const { begun, run } = heldPlaces(undefined, bucket)
+  run('later', 1000, 100)
+  const tripAfter = async (throttledPuts: number, delayMs: number): Promise<number> => {
+    bucket.throttledPuts += throttledPuts
+    t.mock.timers.tick(delayMs)
+    for (const { end } of begun.splice(0)) end()
+    await nextTurn()
+    return begun.length
+  }
+  assert.deepEqual([await tripAfter(1, 0), await tripAfter(100, 0)], [64, 1])
+  assert.deepEqual([await tripAfter(0, 10_000), await tripAfter(0, 25_000)], [4, 128])
+  assert.equal(await tripAfter(1000, 60_000), 128, 'a burst long ago')
 })
 
 test('a wide fetch fills no urgent rank', () => {

@@ -17,6 +17,8 @@ const CACHE_LINE_BYTES = 64
 /** glibc puts a large buffer so far behind the start of a page. */
 const MALLOC_HEADER_BYTES = 16
 
+export type ReadStore = Pick<ReadReplica, 'objects'> & Partial<Pick<ReadReplica, 'host'>>
+
 interface GetEvents {
   onSent(piece: Piece): void
   onEnded(piece: Piece): void
@@ -24,23 +26,22 @@ interface GetEvents {
 
 export class PieceGets {
   readonly queue: ReadQueue<Piece>
-  readonly #store: Pick<ReadReplica, 'objects'>
+  readonly #store: ReadStore
   readonly #buffers: BufferPool
   readonly #events: GetEvents
   readonly #pending = new Set<Piece>()
   #succeededAtMs = Number.NEGATIVE_INFINITY
   #abortReason: Error | undefined
 
-  constructor(
-    store: Pick<ReadReplica, 'objects'>,
-    buffers: BufferPool,
-    events: GetEvents,
-    room: Room | undefined,
-  ) {
+  constructor(store: ReadStore, buffers: BufferPool, events: GetEvents, room: Room | undefined) {
     this.#store = store
     this.#buffers = buffers
     this.#events = events
-    this.queue = new ReadQueue((piece, priority) => this.#send(piece, priority), room)
+    this.queue = new ReadQueue(
+      (piece, priority) => this.#send(piece, priority),
+      room,
+      store.host?.bucket,
+    )
   }
 
   begin(piece: Piece): void {

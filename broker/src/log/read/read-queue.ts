@@ -6,7 +6,8 @@
  * Why nothing starves
  *  1. New records have all places, and a share of the bytes, whatever backlogs have taken. They
  *     borrow the bytes of backlogs only while no backlog can use them.
- *  2. Backlogs get the places that new records leave, and always a quarter.
+ *  2. Backlogs get the places that new records leave, and always a quarter. Only while the
+ *     bucket throttles puts they get fewer, down to one GET, or their retries would starve writes.
  *  3. First extents pass later ones, but only so many in a row, and within half of the bytes. So
  *     the oldest fetch gets all its pieces, and fetches do not wait for each other in a ring.
  *  4. A share is exceeded by at most one piece, so a piece of any size gets through.
@@ -18,7 +19,7 @@
  * new record, and a burst of them opens a connection each. So while new records are expected, later
  * extents have a window. It starts with one GET, widens as GETs end, and leaves a quarter free.
  */
-import type { Priority } from 'waymark'
+import type { BucketLoad, Priority } from 'waymark'
 import { clock, placesOfRead } from 'waymark/internal'
 import type { MemoryShare } from '../../metrics/counts.ts'
 import { PIECE_BYTES, type Piece } from './piece.ts'
@@ -38,6 +39,10 @@ const EXPECTED_MS = 5000
 const IDLE_MS = 2000
 /** The window grows by this factor with each round trip. */
 const GROWTH = 8
+/** Each throttled put halves the places of backlogs, and they double again in this time. */
+const RECOVERY_MS = 5000
+/** These leave one GET. The count has no times, so more would slow a replay long after a burst. */
+const HALVINGS_MAX = 7
 
 export type Turn = Pick<Piece, 'sizeBytes' | 'rank' | 'sinceMs'>
 
@@ -65,13 +70,21 @@ export class ReadQueue<T extends Turn> {
   #window = 0
   #widenedAtMs = Number.NEGATIVE_INFINITY
   #expectedUntilMs = Number.NEGATIVE_INFINITY
+  readonly #bucket: Pick<BucketLoad, 'throttledPuts'> | undefined
+  /** The last look at that count, and the places that it has left. */
+  #throttled = { puts: 0, atMs: Number.NEGATIVE_INFINITY, places: PLACES }
   #isClosed = false
 
   /** @param send has a place until it resolves, and never rejects */
-  constructor(send: (turn: T, priority: Priority) => Promise<void>, room?: Room) {
+  constructor(
+    send: (turn: T, priority: Priority) => Promise<void>,
+    room?: Room,
+    bucket?: Pick<BucketLoad, 'throttledPuts'>,
+  ) {
     const { newBytes = Infinity, backlogBytes = Infinity } = room ?? {}
     const bytes = this.#bytes
     this.#send = send
+    this.#bucket = bucket
     this.newRecords = { bytesMax: newBytes, usedBytes: () => Math.min(bytes.new, newBytes) }
     const usedBytes = (): number => bytes.first + bytes.later + Math.max(0, bytes.new - newBytes)
     this.backlogs = { bytesMax: backlogBytes, usedBytes }
@@ -164,7 +177,7 @@ export class ReadQueue<T extends Turn> {
   #nextOfBacklogs(): Rank | undefined {
     const places = this.#places
     const placesMax = Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
-    if (places.first + places.later >= placesMax) return undefined
+    if (places.first + places.later >= Math.min(placesMax, this.#unthrottled())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
     const later = isNarrow ? undefined : this.#lines.later.at(0)
@@ -173,6 +186,16 @@ export class ReadQueue<T extends Turn> {
     const mayPass = this.#passes < PASSES_MAX && this.#bytes.first < this.backlogs.bytesMax / 2
     this.#passes = first !== undefined && mayPass ? this.#passes + 1 : 0
     return this.#passes > 0 ? 'first' : 'later'
+  }
+
+  /** The places that throttled puts leave to backlogs. */
+  #unthrottled(): number {
+    const last = this.#throttled
+    const [puts, atMs] = [this.#bucket?.throttledPuts ?? 0, clock.monotonicMs()]
+    const halvings = Math.min(HALVINGS_MAX, (puts - last.puts) >>> 0)
+    const places = last.places * 2 ** ((atMs - last.atMs) / RECOVERY_MS - halvings)
+    this.#throttled = { puts, atMs, places: Math.max(placesOfRead(1), Math.min(PLACES, places)) }
+    return this.#throttled.places
   }
 
   async #run(turn: T): Promise<void> {
