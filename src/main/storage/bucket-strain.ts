@@ -6,6 +6,8 @@ import { clock } from '../../shared/clock.ts'
 export const CALM_MS = 10_000
 /** S3 throttles a request now and then, far below any limit. */
 const THROTTLINGS_MIN = 3
+/** The rate of clients is taken from so many of their transfers. */
+const CLIENT_ENDS = 16
 
 export class BucketStrain {
   readonly #signs: BucketSigns | undefined
@@ -14,6 +16,7 @@ export class BucketStrain {
   /** The last times at which that count has grown, the oldest first. */
   readonly #throttledAtMs = Array<number>(THROTTLINGS_MIN).fill(Number.NEGATIVE_INFINITY)
   #overloadedAtMs = Number.NEGATIVE_INFINITY
+  readonly #clientEndsAtMs = Array<number>(CLIENT_ENDS).fill(Number.NEGATIVE_INFINITY)
 
   constructor(signs: BucketSigns | undefined) {
     this.#signs = signs
@@ -31,6 +34,18 @@ export class BucketStrain {
   /** A broker refuses writes, because the bucket is behind. */
   get isOverloaded(): boolean {
     return clock.monotonicMs() - this.#overloadedAtMs < CALM_MS
+  }
+
+  /** The mean time between the recent transfers of clients, which shows the size of a limit. */
+  get clientGapMs(): number {
+    return (clock.monotonicMs() - this.#clientEndsAtMs[0]) / CLIENT_ENDS
+  }
+
+  /** A put or get of a client has ended. */
+  noteClient(): void {
+    this.#clientEndsAtMs.shift()
+    this.#clientEndsAtMs.push(clock.monotonicMs())
+    this.look()
   }
 
   /** The counts have no times, so call it with each transfer. */

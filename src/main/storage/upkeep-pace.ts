@@ -27,7 +27,9 @@ const REST_RATIO = 7
 const REST_MS_MAX = 60_000
 /** One quick request at a time may still exceed a limit, so throttling puts gaps between them. */
 const GAP_MS_MIN = 20
-const GAP_MS_MAX = 3000
+const GAP_MS_MAX = 1000
+/** Upkeep may always have one request for so many of clients, however high the limit is. */
+const GAP_CLIENTS_MAX = 3
 const GAP_SHRINKING = 0.8
 /** Waiting transfers look so often whether the strain or the clients have gone. */
 const LOOK_MS = 1000
@@ -67,7 +69,7 @@ export class UpkeepPace {
       this.#noteClient({ tookMs: clock.monotonicMs() - begunAtMs, sizeBytes }, begunAtMs)
       return result
     } finally {
-      this.#strain.look()
+      this.#strain.noteClient()
       this.#clientCount--
       this.#clientEndedAtMs = clock.monotonicMs()
     }
@@ -189,8 +191,9 @@ export class UpkeepPace {
     this.#adaptGap(isThrottled && this.#window <= places)
     const mustRest = isLate && this.#window <= LATE_PLACES
     const ownMs = mustRest ? Math.min(REST_MS_MAX, REST_RATIO * (nowMs - begunAtMs)) : 0
-    const untilMs = nowMs + Math.max(ownMs, this.#gapMs)
-    if (untilMs > nowMs) this.#rest = { untilMs, isGap: ownMs <= this.#gapMs }
+    const gapMs = Math.min(this.#gapMs, GAP_CLIENTS_MAX * this.#strain.clientGapMs)
+    const untilMs = nowMs + Math.max(ownMs, gapMs)
+    if (untilMs > nowMs) this.#rest = { untilMs, isGap: ownMs <= gapMs }
     if (isThrottled) {
       // Transfers from before the last halving say nothing about the new window.
       if (begunAtMs >= this.#halvedAtMs) this.#halve(THROTTLED_PLACES)

@@ -182,7 +182,12 @@ test('upkeep keeps near the limit of a bucket that throttles, and never stops', 
   }
   void others()
   await scene.run(scene.upkeep(40, 1000, 64))
-  assert.equal(await scene.run(scene.upkeep(20, 1000, 64)), 20 * (3000 + 50))
+  assert.equal(await scene.run(scene.upkeep(20, 1000, 64)), 20 * (1000 + 50))
+
+  // Beside twenty transfers of clients a second, it has a third of their rate.
+  for (let i = 0; i < 5; i++) void sleep(50 * i).then(() => scene.clients(1000, 60))
+  await scene.run(scene.upkeep(5, 1000, 64))
+  assert.ok((await scene.run(scene.upkeep(20, 1000, 64))) <= 20 * (150 + 50))
 })
 
 test('upkeep begins with one request if the bucket throttles clients', async t => {
