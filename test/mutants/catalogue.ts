@@ -43,6 +43,7 @@ import { STATELESS_MUTANTS } from './rules/stateless.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
+import { UPKEEP_MUTANTS } from './rules/upkeep.ts'
 import { WAIT_MUTANTS } from './rules/waits.ts'
 
 export const CATALOGUE: readonly Mutant[] = [
@@ -89,4 +90,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...LASTING_LOAD_MUTANTS,
   ...APPEND_MUTANTS,
   ...WAIT_MUTANTS,
+  ...UPKEEP_MUTANTS,
 ]

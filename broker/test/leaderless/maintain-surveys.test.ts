@@ -36,6 +36,8 @@ test('each call moves its topics out of due objects, also after a restart, and l
   const [idle, first, second, unnamed, removed] = Array.from({ length: 5 }, () => newTopic()[0])
   await upload(kit, 1, [idle, 9])
   await upload(kit, 70, [first, 9], [second, 9], [unnamed, 9], [removed, 2000])
+  // Otherwise each topic's growth would cause a scan.
+  await log.maintain([idle, first, second].flatMap(only))
   await kit.store.removeTopics([removed.topicId])
   await log.maintain(only(idle))
   assert.equal((await log.maintain(only(first))).rewrittenExtents, 70)
