@@ -121,7 +121,7 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
       'created',
     )
     const pauses = timers.mock.calls.map(call => call.arguments[1]).filter(ms => ms < 1000)
-    assert.deepEqual(pauses, [4, 8, 16])
+    assert.deepEqual(pauses, [4, 32, 64])
   })
 
   test('a get that is cut in its middle fails, and is whole when repeated', async () => {
