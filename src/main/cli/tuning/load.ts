@@ -54,6 +54,12 @@ export interface LoadResult {
   readonly busy: number
 }
 
+/**
+ * A trial with stateless nodes also measures at this multiple of its rate. A smaller step would
+ * drown in the noise, and after a larger one the objects of one node would share their requests.
+ */
+const RATE_RAISED_BY = 4
+
 type Calls = Pick<
   Workload,
   CallKind | 'share' | 'appended' | 'callsByShard' | 'idleRetentions' | 'startConsumers'
@@ -74,7 +80,7 @@ export class Load {
   readonly #weightSums: readonly number[]
   readonly #callers: number
   /** The time between two calls. Undefined at full load. */
-  readonly #intervalMs: number | undefined
+  #intervalMs: number | undefined
   readonly #phase: number
   readonly #inFlight = new Set<{ tally: Tally; dueAt: number }>()
   readonly #hasConsumers: boolean
@@ -119,8 +125,13 @@ export class Load {
     this.#isStarted = true
     this.#startConsumers()
     this.beginMeasuring()
-    if (this.#intervalMs !== undefined) this.#wake(this.#intervalMs)
+    if (this.#intervalMs !== undefined) this.#wake()
     else for (let i = 0; i < this.#callers; i++) void this.#callForever()
+  }
+
+  /** Multiplies a fixed rate, from the next call on. */
+  raiseRate(): void {
+    if (this.#intervalMs !== undefined) this.#intervalMs /= RATE_RAISED_BY
   }
 
   /** Forgets the warm-up, and the calls that are overdue from it. */
@@ -193,24 +204,24 @@ export class Load {
   }
 
   /** Begins the calls that are due, when the next one is. The end of a call makes room for it. */
-  #wake(intervalMs: number): void {
+  #wake(): void {
     if (this.#isWaking || this.#inFlight.size >= this.#callers) return
     this.#isWaking = true
     const beginDue = (): void => {
       this.#isWaking = false
       const now = clock.monotonicMs()
       while (this.#nextDueAt <= now && this.#inFlight.size < this.#callers) {
-        void this.#callDue(this.#nextDueAt, intervalMs)
-        this.#nextDueAt += intervalMs
+        void this.#callDue(this.#nextDueAt)
+        this.#nextDueAt += this.#intervalMs as number
       }
-      this.#wake(intervalMs)
+      this.#wake()
     }
     const waitMs = this.#nextDueAt - clock.monotonicMs()
     if (waitMs <= 0) clock.setImmediate(beginDue)
     else clock.setTimeout(beginDue, Math.min(Math.ceil(waitMs), SLEEP_MS_MAX))
   }
 
-  async #callDue(dueAt: number, intervalMs: number): Promise<void> {
+  async #callDue(dueAt: number): Promise<void> {
     const tally = this.#tallies[drawIndex(this.#weightSums)]
     const call = { tally, dueAt }
     this.#inFlight.add(call)
@@ -218,6 +229,6 @@ export class Load {
     this.#inFlight.delete(call)
     tally.ended++
     record(tally.latencies, this.#waitedMs(dueAt, clock.monotonicMs()))
-    this.#wake(intervalMs)
+    this.#wake()
   }
 }

@@ -1,6 +1,7 @@
 /**
  * One node of a trial, inside its process. The command asks for its steps in this order: open(),
- * spreadLeaders() on the first node only, prepare(), measure(), and result().
+ * spreadLeaders() on the first node only, prepare(), warmUp(), measure(), and result(). A trial
+ * that estimates a capacity goes on with raiseRate(), and measures again.
  */
 import { once } from 'node:events'
 import { constants, copyFile, mkdir, open, rename, stat } from 'node:fs/promises'
@@ -9,6 +10,7 @@ import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { tableKey } from '../../../codec/bucket/bucket-layout.ts'
 import { MetastoreError } from '../../../codec/errors.ts'
 import { sleep } from '../../../shared/clock.ts'
+import { collectLessOften } from '../../../shared/system/heap.ts'
 import { engineOf, Metastore } from '../../api/metastore.ts'
 import type { AttachedMetastore } from '../../api/metastore-calls.ts'
 import { pollUntil } from '../../base/waits.ts'
@@ -54,7 +56,7 @@ export interface NodeResult extends NodeUse {
   peakMemoryBytes: number
 }
 
-type LoadStep = 'warmUp' | 'start' | 'beginMeasuring'
+type LoadStep = 'warmUp' | 'start' | 'raiseRate' | 'beginMeasuring'
 
 /** The load of the main thread, or of an attached one. */
 interface Caller {
@@ -105,6 +107,8 @@ export class TrialNode {
   /** The first node restores the filled store, which stays as it is. The others join that node. */
   static async open(trial: NodeTrial): Promise<TrialNode> {
     const { options, filled, nodeId } = trial
+    // Members that make no calls stand for those of `waymark serve`.
+    if (trial.stateless > 0 && options.cluster) collectLessOften()
     const before = threadIds()
     const store = await (nodeId === 1
       ? Metastore.restore({ ...options, from: { clusterId: filled.clusterId } })
@@ -180,15 +184,34 @@ export class TrialNode {
     }
   }
 
+  /** Starts the calls. Stateless nodes first call at full speed, whatever the trial's rate. */
+  async warmUp(): Promise<void> {
+    const { durationMs, stateless, rate } = this.#trial
+    if (stateless > 0) {
+      this.#tell('warmUp')
+      await sleep(Math.min(durationMs, STATELESS_WARM_UP_MS_MAX))
+    }
+    this.#tell('start')
+    // These rows can be many times those of the measurement, whose flush must not pay for them.
+    if (stateless > 0 && rate !== undefined) await this.#flush()
+  }
+
+  raiseRate(): void {
+    this.#tell('raiseRate')
+  }
+
+  #tell(step: LoadStep): void {
+    for (const caller of this.#callers) caller.tell(step)
+  }
+
+  async #flush(): Promise<void> {
+    await Promise.all(this.#led.map(shard => this.#store.flush({ shard })))
+  }
+
   /** @returns the step result(). The command asks all nodes for it at the same time */
   async measure(): Promise<() => Promise<NodeResult>> {
     const [store, callers] = [this.#store, this.#callers]
-    const { durationMs, threads, stateless, nodeId } = this.#trial
-    if (stateless > 0) {
-      for (const caller of callers) caller.tell('warmUp')
-      await sleep(Math.min(durationMs, STATELESS_WARM_UP_MS_MAX))
-    }
-    for (const caller of callers) caller.tell('start')
+    const { durationMs, threads, nodeId } = this.#trial
     await sleep(Math.min(durationMs, WARM_UP_MS_MAX))
     const engine = engineOf(store)
     const { rowBytes } = engine.status().storage
@@ -197,12 +220,10 @@ export class TrialNode {
       measureCpuTimes(callerIds, this.#workerIds),
       measureNode(engine, nodeId, this.#led),
     ]
-    for (const caller of callers) caller.tell('beginMeasuring')
+    this.#tell('beginMeasuring')
     await sleep(durationMs)
     // Rows that stay in memtables would look cheap. The calls go on during this flush.
-    if (engine.status().storage.rowBytes > rowBytes) {
-      await Promise.all(this.#led.map(shard => store.flush({ shard })))
-    }
+    if (engine.status().storage.rowBytes > rowBytes) await this.#flush()
     return async () => {
       const loads = await Promise.all(callers.map(caller => caller.result()))
       const peakMemoryBytes = process.resourceUsage().maxRSS * 1024

@@ -25,6 +25,8 @@ export interface Steps {
   open(trial: NodeTrial): Promise<void>
   spreadLeaders(): Promise<void>
   prepare(): Promise<void>
+  warmUp(): Promise<void>
+  raiseRate(): Promise<void>
   measure(): Promise<void>
   result(): Promise<NodeResult>
   /** The relays have no delay until delay(), so that a long round trip does not slow the set-up. */
@@ -59,6 +61,8 @@ const STEPS: Steps = {
   },
   spreadLeaders: () => node.spreadLeaders(),
   prepare: () => node.prepare(fail),
+  warmUp: () => node.warmUp(),
+  raiseRate: async () => node.raiseRate(),
   async measure() {
     nodeResult = await node.measure()
   },

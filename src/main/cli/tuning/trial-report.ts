@@ -13,6 +13,9 @@ const BUSY = 'The machine was busy: trials waited for cores that other programs 
 const SHORT =
   'The trial did not fill its memtables. So its memory is estimated, and its rate has the cost ' +
   'of flushes but not of all compactions: raise --time.'
+const NO_SLOPE =
+  'A higher rate gave no clear slope, so heartbeats count as the time of objects: raise --time, ' +
+  'or use an idle machine with more cores.'
 const LATE_FACTOR = 2
 /** Above this multiple of a real broker's rate, its objects begin to share requests and fetches. */
 const RUSHED_FACTOR = 2
@@ -73,7 +76,7 @@ export function verdictText(result: TrialResult): string {
 function capacityText({ capacity, rate, stateless, calls, callsPerSecond }: TrialResult): string {
   const appends = calls.find(({ kind }) => kind === 'append')
   if (!capacity || !appends) return ''
-  const { brokers, limitedBy, memberCores, objectsPerSecond, mainUsPerObject } = capacity
+  const { brokers, limitedBy, memberCores, objectsPerSecond, mainUsPerObject, slope } = capacity
   const realRate = Math.round((stateless * objectsPerSecond * callsPerSecond) / appends.perSecond)
   const isUpperBound = rate === null || rate > RUSHED_FACTOR * realRate
   const bound = isUpperBound
@@ -81,12 +84,16 @@ function capacityText({ capacity, rate, stateless, calls, callsPerSecond }: Tria
       `of all with consumers. Plan with --rate ${realRate}, which is their pace.`
     : 'The calls of more brokers share more work, so the limit may be higher.'
   const count = plural(Number(brokers.toPrecision(2)), 'broker')
+  const rates = slope?.appendsPerSecond.map(one => countText(one)).join(' and ')
+  const cost = slope
+    ? `between ${rates} objects a second, each further object and the calls that go with it ` +
+      `took ${durationText(slope.mainUsPerObject / 1000)}`
+    : `an object and the calls that go with it took ${durationText(mainUsPerObject / 1000)}`
   const text =
     `Capacity: ${isUpperBound ? 'at most' : 'about'} ${count} that each append ` +
-    `${objectsPerSecond} such objects a second. This is computed: an object and the calls that ` +
-    `go with it took ${durationText(mainUsPerObject / 1000)} of the members' main threads. A ` +
-    `member's ${limitedBy} would then be saturated, with ${memberCores.toFixed(1)} of its cores ` +
-    `busy. ${bound}`
+    `${objectsPerSecond} such objects a second. This is computed: ${cost} of the members' main ` +
+    `threads. A member's ${limitedBy} would then be saturated, with ${memberCores.toFixed(1)} of ` +
+    `its cores busy. ${bound}${slope || isUpperBound ? '' : ` ${NO_SLOPE}`}`
   return wrapped(text.split(' '))
 }
 

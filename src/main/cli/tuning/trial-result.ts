@@ -2,7 +2,7 @@
 import type { Settings } from '../../config/settings.ts'
 import { type CpuByThread, cpuUseOf } from '../cpu-times.ts'
 import { type Figures, type NodeFigures, type Verdict, verdictOf } from './bottleneck.ts'
-import { type Capacity, capacityOf } from './capacity.ts'
+import { type Capacity, capacityOf, type Point } from './capacity.ts'
 import { type Percentiles, percentilesOf, sum } from './latencies.ts'
 import type { LoadResult } from './load.ts'
 import type { CallKind } from './mix.ts'
@@ -37,6 +37,8 @@ export interface TrialResult extends Pick<Trial, 'settings' | 'threads'>, Percen
   object: { batches: number; shards: number } | null
   /** The brokers that the members can serve; null unless stateless nodes have appended. */
   capacity: Capacity | null
+  /** The appends that a second measurement at a higher rate has reached, if one was made. */
+  raisedAppendsPerSecond?: number
   /** The round trip between the nodes; null without --rtt. */
   rtt: RoundTrip | null
   /** The fixed rate that was asked for; null at full load. */
@@ -81,15 +83,18 @@ interface Conditions {
   readonly replicas: number
   readonly workload: Pick<WorkloadOptions, 'sharedObjects'> & { readonly extents?: number }
   readonly network: NetworkUse | undefined
+  /** A second measurement of the same nodes, which only the capacity uses. */
+  readonly atRaisedRate?: readonly NodeResult[]
 }
 
 export function resultOf(
   trial: Trial,
   nodes: readonly NodeResult[],
-  { replicas, workload: { sharedObjects = false, extents = 0 }, network }: Conditions,
+  { replicas, workload: { sharedObjects = false, extents = 0 }, network, atRaisedRate }: Conditions,
 ): TrialResult {
   const { settings, threads, rate = null } = trial
-  const members = nodes.filter(node => !node.figures.isStateless)
+  const { members, appendsPerSecond } = pointOf(nodes)
+  const raised = atRaisedRate && pointOf(atRaisedRate)
   const stateless = nodes.length - members.length
   const loads = nodes.flatMap(node => node.loads)
   const calls = loads[0].calls.map(({ kind }, i) => {
@@ -140,8 +145,9 @@ export function resultOf(
     object: meanObjectOf(loads),
     capacity:
       stateless > 0
-        ? capacityOf(members, rateOf('append'), sharedObjects ? 1 : settings.shards)
+        ? capacityOf(members, appendsPerSecond, sharedObjects ? 1 : settings.shards, raised)
         : null,
+    ...(raised && { raisedAppendsPerSecond: raised.appendsPerSecond }),
     ...{ cpuUs: cpu.allUs, mainCpuUs: ofMembers.byThread.main, cpuUsByThread: ofMembers.byThread },
     statelessCpuUs: cpu.allUs - ofMembers.allUs,
     ...{ wasBusy: cpu.wasBusy, isShort: unfilledBytes > 0 },
@@ -152,6 +158,14 @@ export function resultOf(
     bucketRequests: requestsOf(nodes),
     ...verdictOf({ figures, callsPerSecond, rate, sharedObjects, cache, ...counts }),
     figures,
+  }
+}
+
+function pointOf(nodes: readonly NodeResult[]): Point<NodeResult> {
+  const calls = nodes.flatMap(node => node.loads).flatMap(load => load.calls)
+  return {
+    members: nodes.filter(node => !node.figures.isStateless),
+    appendsPerSecond: sum(calls.filter(one => one.kind === 'append').map(one => one.perSecond)),
   }
 }
 

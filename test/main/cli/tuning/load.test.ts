@@ -56,6 +56,18 @@ test('a warm-up ends with the start, and the phase places the calls of a fixed r
   assert.deepEqual(times, [startedAt + 250, startedAt + 1250])
 })
 
+test('a raised rate is four times as high', async t => {
+  const pass = simulateClock(t)
+  const calls = { lookup: () => sleep(1), share: 1, callsByShard: [] } as never
+  const load = new Load(calls, { mix: { lookup: 1 }, callers: 2, rate: 10 })
+  load.start()
+  await pass(sleep(1000))
+  load.raiseRate()
+  load.beginMeasuring()
+  await pass(sleep(10_000))
+  assertNear(load.result().calls[0].perSecond, 40)
+})
+
 test('a thread makes its share of a fixed rate', async t => {
   const { perSecond, p99Ms } = await measure(t, { rate: 200, share: 0.5 })
   assert.equal(perSecond, 100)

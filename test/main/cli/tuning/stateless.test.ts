@@ -1,6 +1,6 @@
 /**
  * Goal: bench runs members with stateless brokers and shared objects, and all results are right.
- * Method: one tiny trial. A wrong result would end the command with an error.
+ * Method: tiny trials. A wrong result would end the command with an error.
  * @slow
  */
 import assert from 'node:assert/strict'
@@ -31,6 +31,7 @@ test("stateless nodes append the shared objects of a broker's metrics", async ()
     assert.deepEqual([nodes, stateless, result.settings.sharedObjects], [3, 2, true])
     const roles = figures.nodes.map(one => (one.isStateless ? 'stateless' : one.shards.length))
     assert.deepEqual(roles, [1, 1, 1, 'stateless', 'stateless'])
+    assert.equal(result.raisedAppendsPerSecond, undefined)
     if (capacity === null || !waiting?.maxMs) continue
     assert.deepEqual(object, { batches: 30, shards: 3 })
     assert.ok(result.statelessCpuUs > 0 && result.mainCpuUs + result.statelessCpuUs < result.cpuUs)
@@ -39,4 +40,11 @@ test("stateless nodes append the shared objects of a broker's metrics", async ()
     return
   }
   assert.fail('no object has reached a consumer')
+})
+
+test('at a fixed rate, the trial measures again at a higher one', async () => {
+  await using shell = await Shell.open()
+  const flags = '--mix append=1 --shared-objects --nodes 2 --stateless 1 --rate 10 --time 0.3s'
+  const result = await shell.json<TrialResult>(`waymark bench ${SIZES} ${flags}`)
+  assert.deepEqual([result.rate, typeof result.raisedAppendsPerSecond], [10, 'number'])
 })
