@@ -19,6 +19,7 @@ import {
   type TimedRun,
 } from './context.ts'
 import type { LogStore } from './log-store.ts'
+import { runWholeMemtables } from './whole-memtables.ts'
 import { callOf, Writer } from './writers.ts'
 
 interface Shape {
@@ -77,7 +78,7 @@ export async function appendRounds(
   store: LogStore,
   { width, callers, hasProducers, pairs, isShared }: Shape,
 ): Promise<Rounds> {
-  const { isSmall, roundMs } = run
+  const { isSmall, roundMs, fillsMemtables } = run
   const inFlight = isSmall ? Math.min(callers, SMALL_CALLERS) : callers
   const groups = await newGroups(store, isShared ? 1 : inFlight, width)
   const producers = pairs === undefined ? inFlight : (isSmall ? SMALL_PAIRS : pairs) / width
@@ -89,8 +90,11 @@ export async function appendRounds(
   )
   const rounds = roundsOf(run, store, async answers => {
     const load = { inFlight, durationMs: roundMs }
-    const report = await runLoad(load, answers, callOf(writers, answers))
-    await store.settle()
+    const call = callOf(writers, answers)
+    const report = await (fillsMemtables
+      ? runWholeMemtables(store, load, answers, call)
+      : runLoad(load, answers, call))
+    if (!fillsMemtables) await store.settle()
     for (const group of groups) group.check(answers)
     return report
   })

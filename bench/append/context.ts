@@ -13,8 +13,10 @@ import { Group } from './writers.ts'
 
 export interface TimedRun extends Run {
   readonly roundMs: number
-  /** The rounds before those that count. Default: 1. */
-  readonly warmUps?: number
+  /** Rounds do not count until this time is over. The first never does. */
+  readonly warmUpMs?: number
+  /** A round of appends lasts for whole memtables, and does not end with a forced flush. */
+  readonly fillsMemtables?: boolean
 }
 
 export interface AppendContext extends TimedRun {
@@ -45,7 +47,7 @@ export function cpuTarget({ name }: LogStore, aim: number): Target[] | undefined
  * may go on after its last call.
  */
 export function roundsOf(
-  { warmUps = 1 }: TimedRun,
+  { warmUpMs = 0 }: TimedRun,
   store: LogStore,
   load: (answers: Answers) => Promise<LoadReport>,
 ): Pick<Case, 'store' | 'prepare' | 'run'> {
@@ -54,7 +56,10 @@ export function roundsOf(
   return {
     store: store.name,
     async prepare(round) {
-      for (let i = 0; round === 0 && i < warmUps; i++) await load(new Answers())
+      if (round > 0) return
+      const endsAt = performance.now() + warmUpMs
+      do await load(new Answers())
+      while (performance.now() < endsAt)
     },
     async run(answers) {
       const before = await cpuUs()

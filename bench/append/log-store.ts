@@ -1,10 +1,9 @@
 /** The calls that the suite `append` compares, and Waymark's side of them. */
 import { join } from 'node:path'
-import type { TopicPartition } from '../../src/index.ts'
-import { SHARDS_DEFAULT } from '../../src/main/options/options.ts'
+import type { MetastoreOptions, TopicPartition } from '../../src/index.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { Metastore } from '../harness/measured-store.ts'
-import { settle } from '../scale/background.ts'
+import { awaitCalm, settle } from '../scale/background.ts'
 
 export interface LogCalls extends Pick<Metastore, 'newObjectId' | 'append' | 'planFetch'> {
   /** A store of several shards needs this call in place of newObjectId(). */
@@ -18,9 +17,15 @@ export interface LogStore extends AsyncDisposable {
   createPartitions(partitions: readonly TopicPartition[]): Promise<void>
   /** Waits for the background work that counts as part of the appends so far. */
   settle(): Promise<void>
+  /** The same, but it forces no flush. */
+  awaitCalm(): Promise<void>
+  /** For each shard, the newest write that is in SSTables. Empty for a store without memtables. */
+  flushedSequences(): Promise<number[]>
   /** The CPU time so far of the store's other processes, in microseconds. */
   serverCpuUs(): number | Promise<number>
 }
+
+export type Sizes = Pick<MetastoreOptions, 'memtableBytesMax' | 'workers'> & { shards: number }
 
 export function sharingCalls(store: Metastore): LogCalls {
   return {
@@ -32,14 +37,12 @@ export function sharingCalls(store: Metastore): LogCalls {
 }
 
 /** A single node. With several shards, its objects are shared. */
-export async function openWaymark(
-  directory: string,
-  shards: number = SHARDS_DEFAULT,
-): Promise<LogStore> {
+export async function openWaymark(directory: string, sizes: Sizes): Promise<LogStore> {
+  const { shards } = sizes
   const store = await Metastore.open({
     dataDir: join(directory, 'data'),
     objectStore: `file:${join(directory, 'bucket')}`,
-    shards,
+    ...sizes,
     sharedObjects: shards > 1,
     overload: 'wait',
   })
@@ -48,6 +51,8 @@ export async function openWaymark(
     calls: shards > 1 ? sharingCalls(store) : store,
     createPartitions: async () => {},
     settle: () => settle(store),
+    awaitCalm: () => awaitCalm(store),
+    flushedSequences: async () => (await store.status()).shards.map(one => one.flushedSequence),
     serverCpuUs: () => 0,
     [Symbol.asyncDispose]: () => store.close(),
   }

@@ -2,6 +2,7 @@
  * A pool of pipelined connections. Unlike pg's own pool, it sends a query while earlier ones are in
  * flight, which saves the server and the client a wake-up for most calls.
  */
+import type { ConnectionOptions } from 'node:tls'
 import { requirePeer } from '../store/peers/peers.ts'
 
 export const CLIENT = 'pg'
@@ -20,15 +21,21 @@ interface Client {
   end(): Promise<void>
 }
 
+export interface Address {
+  /** Without TLS, the folder of the server's Unix socket. */
+  readonly host: string
+  readonly port: number
+  readonly ssl: ConnectionOptions | false
+}
+
 export class Pool {
   readonly #connections: { readonly client: Client; inFlight: number }[]
 
-  /** @param host the folder of the server's Unix socket */
-  constructor(host: string, port: number, size: number) {
+  constructor(address: Address, size: number) {
     const pg = requirePeer(CLIENT) as { Client: new (options: object) => Client }
-    const login = { user: 'postgres', database: 'postgres', ssl: false }
+    const login = { user: 'postgres', database: 'postgres' }
     this.#connections = Array.from({ length: size }, () => ({
-      client: new pg.Client({ host, port, ...login, pipeline: true }),
+      client: new pg.Client({ ...address, ...login, pipeline: true }),
       inFlight: 0,
     }))
   }

@@ -1,22 +1,19 @@
-/** PostgreSQL as a peer: Debian's server with durable commits, and a pool on its Unix socket. */
-import { readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
-import { type Postgres, startPostgres, whyNoPostgres } from '../../broker/test/programs/postgres.ts'
-import { freePorts } from '../../test/support/free-ports.ts'
-import { cpuUsOf } from '../harness/counts.ts'
+/** PostgreSQL as a peer: Debian's server with durable commits, and a pool of connections to it. */
+import { whyNoPostgres } from '../../broker/test/programs/postgres.ts'
+import { pollUntil } from '../../src/main/base/waits.ts'
 import type { Tool } from '../harness/report.ts'
-import { sum } from '../harness/statistics.ts'
 import { INSTALL_PEERS, isInstalled, versionOf } from '../store/peers/peers.ts'
 import type { LogStore } from './log-store.ts'
 import { PostgresCalls } from './postgres-calls.ts'
 import { CLIENT, Pool } from './postgres-pool.ts'
-import { PLANNER, SCHEMA, STATEMENTS, type Statement } from './postgres-schema.ts'
+import { SCHEMA, STATEMENTS, type Statement } from './postgres-schema.ts'
+import { PostgresServers, SETTINGS } from './postgres-servers.ts'
 
 export const POSTGRES = 'PostgreSQL'
-/** fsync and synchronous_commit are on by default. All data fits, and no checkpoint is due. */
-const SETTINGS = ['shared_buffers=1GB', 'max_wal_size=16GB', 'checkpoint_timeout=1h', ...PLANNER]
-/** These keep the socket and all other files in the server's own folder. */
-const OWN_FILES = ['unix_socket_directories=.', 'dynamic_shared_memory_type=mmap']
+const WAITING = { everyMs: 20, timeoutMs: 120_000 }
+/** Counts the standbys that a commit may wait for, that use TLS, and that have replayed so far. */
+const STANDBYS_AT = `SELECT count(*)::int FROM pg_stat_replication JOIN pg_stat_ssl USING (pid)
+  WHERE sync_state = 'quorum' AND ssl AND replay_lsn >= $1`
 
 export function whyNoPostgresPeer(): string | undefined {
   const why = whyNoPostgres()
@@ -29,30 +26,30 @@ export class PostgresStore implements LogStore {
   readonly calls = new PostgresCalls((name, values) => this.#query(name, values))
   /** How often each statement was sent. */
   readonly statements = new Map<Statement, number>()
-  readonly #server: Postgres
+  readonly #servers: PostgresServers
   readonly #pool: Pool
-  /** For a run that ends by an error or by Ctrl-C. The server is killed before this runs. */
-  readonly #removeData = (): void =>
-    rmSync(this.#server.directory, { recursive: true, force: true, maxRetries: 5 })
+  readonly #standbys: number
 
-  private constructor(server: Postgres, pool: Pool) {
-    this.#server = server
+  private constructor(servers: PostgresServers, pool: Pool, standbys: number) {
+    this.#servers = servers
     this.#pool = pool
-    process.on('exit', this.#removeData)
+    this.#standbys = standbys
   }
 
-  /** @param parent gets the server's folder. Under root, the user nobody must be able to enter it */
+  /** @param parent gets the servers' folders. Under root, the user nobody must be able to enter it */
   static async start(
     parent: string,
     logFolder: string,
     connections: number,
+    standbys = 0,
   ): Promise<PostgresStore> {
-    const [port] = await freePorts(1)
-    const options = { parent, settings: [...SETTINGS, ...OWN_FILES] }
-    const server = await startPostgres(port, join(logFolder, 'postgres.log'), options)
-    const store = new PostgresStore(server, new Pool(server.directory, port, connections))
-    await store.#pool.connect()
-    await store.#pool.query({ text: SCHEMA })
+    const servers = new PostgresServers()
+    const pool = new Pool(await servers.start(parent, logFolder, standbys), connections)
+    const store = new PostgresStore(servers, pool, standbys)
+    await pool.connect()
+    // Without a standby, the commit of the schema would wait forever.
+    await store.awaitCalm()
+    await pool.query({ text: SCHEMA })
     return store
   }
 
@@ -64,7 +61,7 @@ export class PostgresStore implements LogStore {
       {
         name: CLIENT,
         version: versionOf(CLIENT),
-        settings: 'pipelined connections to a Unix socket',
+        settings: 'pipelined connections to a Unix socket, or with standbys over TLS',
       },
     ]
   }
@@ -76,13 +73,27 @@ export class PostgresStore implements LogStore {
 
   createPartitions: LogStore['createPartitions'] = all => this.calls.createPartitions(all)
 
-  /** Checkpoints and vacuum are not waited for. */
-  async settle(): Promise<void> {}
+  settle(): Promise<void> {
+    return this.awaitCalm()
+  }
+
+  /** Waits until the standbys have replayed all commits, but not for checkpoints or vacuum. */
+  async awaitCalm(): Promise<void> {
+    if (this.#standbys === 0) return
+    const [values] = await this.#pool.query<[string]>({ text: 'SELECT pg_current_wal_flush_lsn()' })
+    const haveReplayed = async (): Promise<boolean> =>
+      (await this.#pool.query<[number]>({ text: STANDBYS_AT, values }))[0][0] === this.#standbys
+    if (!(await pollUntil(haveReplayed, WAITING))) {
+      throw new Error("PostgreSQL's standbys do not follow their primary")
+    }
+  }
+
+  async flushedSequences(): Promise<number[]> {
+    return []
+  }
 
   serverCpuUs(): number {
-    const { pid } = this.#server
-    const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? []
-    return sum([pid, ...children.map(Number)].map(cpuUsOf))
+    return this.#servers.cpuUs()
   }
 
   #query<Row>(name: Statement, values: unknown[]): Promise<Row[]> {
@@ -92,7 +103,6 @@ export class PostgresStore implements LogStore {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#pool.end()
-    await this.#server[Symbol.asyncDispose]()
-    process.off('exit', this.#removeData)
+    await this.#servers[Symbol.asyncDispose]()
   }
 }

@@ -20,12 +20,14 @@ import { runMembers } from './members.ts'
 import { POSTGRES, PostgresStore, whyNoPostgresPeer } from './postgres.ts'
 import { runSetups } from './setups.ts'
 
+const STANDBYS = 2
+
 export const suite = defineSuite({
   workloads: {
     append: 'Append an object, with 64 callers unless a case says otherwise',
     producers: 'Append with a producer for each batch, against none',
     fetch: 'Plan a fetch, with 64 callers unless a case says otherwise',
-    setups: 'Append and fetch with the default shards, on one node and from a stateless node',
+    setups: 'Append and fetch on one node and from a stateless node, also beside standbys',
     members: 'The cost of a shared object for three members, and the brokers that they can serve',
     leaderless: 'Commit objects of 50 batches on all three nodes of a cluster',
     costs: 'CPU time by thread, and bytes, of the appends and fetches of waymark bench',
@@ -45,13 +47,18 @@ Under root it runs as the user nobody, who must be able to enter --directory.`,
     run.uses({ name: WAYMARK, version: machine().version, settings })
     if (['append', 'producers', 'fetch', 'setups'].some(run.wants)) {
       const hasPeer = !alone && ['append', 'fetch', 'setups'].some(run.wants)
-      await using waymark = await openWaymark(run.directory, shards)
+      await using waymark = await openWaymark(run.directory, { shards })
       await using postgres = hasPeer ? await startPeer(run, connections) : undefined
       const context = { ...run, roundMs, stores: postgres ? [waymark, postgres] : [waymark] }
       if (run.wants('append')) await runAppends(context)
       if (run.wants('producers')) await runProducers(context)
       if (run.wants('fetch')) await runFetches(context)
-      if (run.wants('setups')) await runSetups(run, roundMs, postgres)
+      if (run.wants('setups')) {
+        await using replicated =
+          postgres &&
+          (await PostgresStore.start(parentOf(run), run.directory, connections, STANDBYS))
+        await runSetups(run, roundMs, postgres && replicated && { single: postgres, replicated })
+      }
     }
     if (run.wants('members')) await runMembers(run)
     if (run.wants('leaderless')) await runLeaderless(run, roundMs)
@@ -66,9 +73,12 @@ async function startPeer(run: Run, connections: number): Promise<PostgresStore |
     run.lacks(POSTGRES, reason)
     return undefined
   }
-  // Only its owner can enter the run's own folder, so the server's data is next to it.
-  const parent = run.isSmall ? tmpdir() : dirname(run.directory)
-  const store = await PostgresStore.start(parent, run.directory, connections)
+  const store = await PostgresStore.start(parentOf(run), run.directory, connections)
   for (const tool of await store.tools()) run.uses(tool)
   return store
+}
+
+/** Only its owner can enter the run's own folder, so a server's data is next to it. */
+function parentOf(run: Run): string {
+  return run.isSmall ? tmpdir() : dirname(run.directory)
 }

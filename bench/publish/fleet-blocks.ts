@@ -16,7 +16,9 @@ export const FLEET_BLOCKS: Blocks = {
         figure === peer ? '' : cpuRatio(figure, peer),
         latenciesOf(figure).join('; '),
       ]
-      const own = Object.values(SETUPS).map(one => row(one, fleet.of('setups', `${call}, ${one}`)))
+      const own = [SETUPS.single, SETUPS.stateless].map(one =>
+        row(one, fleet.of('setups', `${call}, ${one}`)),
+      )
       return [...own, row(`in ${POSTGRES}`, peer)]
     })
     const head = ['call', 'per second', 'µs of CPU time', 'ratio', 'p50; p99, ms']

@@ -11,6 +11,11 @@ const IDLE_WAIT_MS_MAX = 120_000
 /** Flushes the store, and waits until no compaction is running. */
 export async function settle(store: Metastore): Promise<void> {
   await store.flush()
+  await awaitCalm(store)
+}
+
+/** Waits until no flush or compaction is running. */
+export async function awaitCalm(store: Metastore): Promise<void> {
   for (let calm = 0; calm < CALM_POLLS; ) {
     await sleep(POLL_MS)
     const { storage } = await store.status()

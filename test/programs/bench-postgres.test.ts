@@ -101,7 +101,7 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
   })
 
   test('it answers as Waymark does, also when sequences wrap', async () => {
-    await using waymark = await openWaymark(directory, 1)
+    await using waymark = await openWaymark(directory, { shards: 1 })
     const partitions = await newTopic(2)
     const [theirs, ours] = [postgres, waymark].map(({ calls }) => playerOf(calls, partitions))
     const random = new Random(1)
@@ -157,13 +157,21 @@ suite('PostgreSQL as a peer', { skip: whyMissing ?? false }, () => {
     groups[0].check(answers)
     assert.ok(postgres.serverCpuUs() > 0)
   })
+
+  test('with standbys, a commit waits for the disk of one, and the client uses TLS', async () => {
+    // The start fails unless both standbys are in the quorum, and stream over TLS.
+    await using replicated = await PostgresStore.start(tmpdir(), directory, 1, 2)
+    const names = ['synchronous_standby_names', 'synchronous_commit', 'fsync', 'ssl']
+    const values = await Promise.all(names.map(name => replicated.setting(name)))
+    assert.deepEqual(values, ['ANY 1 (*)', 'on', 'on', 'on'])
+  })
 })
 
 test('the suite measures PostgreSQL beside Waymark, or says that it is missing', async () => {
   const { setUp, figures } = await benchSmall(['append'])
   const stores = whyMissing === undefined ? 2 : 1
   const cases = { append: 7 * stores, producers: 4, fetch: 5 * stores, leaderless: 2, costs: 6 }
-  assert.deepEqual(casesOf(figures), { ...cases, setups: 2 * (stores + 1), members: 1 })
+  assert.deepEqual(casesOf(figures), { ...cases, setups: 2 * (2 * stores + 1), members: 1 })
   assert.deepEqual(setUp.missing, whyMissing ? [{ name: POSTGRES, reason: whyMissing }] : [])
   for (const { workload, variant, checked, p50Us = 0, details = {} } of figures) {
     assert.ok(details[CPU_US] > 0, variant)

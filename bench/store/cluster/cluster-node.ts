@@ -4,11 +4,13 @@
  */
 import type { MetastoreOptions } from '../../../src/index.ts'
 import { pollUntil } from '../../../src/main/base/waits.ts'
+import { collectLessOften } from '../../../src/shared/system/heap.ts'
+import { HAS_THREAD_TIMES, schedulerLineOf } from '../../../src/shared/system/thread-times.ts'
 import { NodeAppends } from '../../append/node-appends.ts'
 import { NodeLookups } from '../../cluster/node-lookups.ts'
 import { ownCountsWithCpu } from '../../harness/counts.ts'
 import { Metastore } from '../../harness/measured-store.ts'
-import { settle } from '../../scale/background.ts'
+import { awaitCalm, settle } from '../../scale/background.ts'
 import { SHARDS } from '../support/stores.ts'
 import { NodeFlow } from './node-flow.ts'
 import { NodeLoads, type Share } from './node-loads.ts'
@@ -66,10 +68,18 @@ const HANDLERS: Handlers = {
   open,
   shards: async () => {
     const { shards } = await opened().store.status()
-    return shards.map(({ leader, term, committedSequence: sequence, shippedSequence }) => ({
-      ...{ leader: leader ?? 0, term, sequence },
-      shipped: shippedSequence ?? 0,
-    }))
+    return shards.map(
+      ({
+        leader,
+        term,
+        committedSequence: sequence,
+        shippedSequence,
+        flushedSequence: flushed,
+      }) => ({
+        ...{ leader: leader ?? 0, term, sequence, flushed },
+        shipped: shippedSequence ?? 0,
+      }),
+    )
   },
   lead: async ({ shard }) => {
     const { store, nodeId } = opened()
@@ -93,6 +103,8 @@ const HANDLERS: Handlers = {
   },
   flush: () => opened().store.flush(),
   settle: () => settle(opened().store),
+  awaitCalm: () => awaitCalm(opened().store),
+  collectLessOften: async () => collectLessOften(),
   awaitSharing: () =>
     pollUntil(() => opened().store.sharesObjects, { everyMs: 50, timeoutMs: 60_000 }),
   flowReport: async () => {
@@ -104,6 +116,8 @@ const HANDLERS: Handlers = {
     const { user, system } = process.cpuUsage()
     return user + system
   },
+  mainCpuUs: async () =>
+    HAS_THREAD_TIMES ? Number.parseInt(schedulerLineOf(process.pid), 10) / 1000 : 0,
   counts: async () => {
     const { network } = await opened().store.status()
     return { [FRAMES]: network?.framesSent ?? 0, ...ownCountsWithCpu() }

@@ -44,11 +44,17 @@ export interface NodeRequests {
   flush: { ask: undefined; answer: unknown }
   /** Flushes, and resolves when this node has no compaction left. */
   settle: { ask: undefined; answer: unknown }
+  /** The same without the flush. */
+  awaitCalm: { ask: undefined; answer: unknown }
+  /** Gives the process the heap policy of `waymark serve`, for good. */
+  collectLessOften: { ask: undefined; answer: unknown }
   /** Resolves when the cluster has the data format of shared objects. */
   awaitSharing: { ask: undefined; answer: unknown }
   flowReport: { ask: undefined; answer: FlowReport }
   /** CPU time of the process so far, in microseconds. */
   cpuUs: { ask: undefined; answer: number }
+  /** The same of its main thread alone. Only Linux tells it. */
+  mainCpuUs: { ask: undefined; answer: number }
   /** The system's counts for the process, and the frames that the node has sent. */
   counts: { ask: undefined; answer: Counts }
   close: { ask: undefined; answer: unknown }
@@ -84,6 +90,8 @@ export interface PartitionView {
   sequence: number
   /** Up to there the tail is in the bucket; 0 when this node does not know. */
   shipped: number
+  /** Up to there the rows are in SSTables. */
+  flushed: number
 }
 
 export interface WritingReport {

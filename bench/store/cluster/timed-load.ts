@@ -28,11 +28,15 @@ export interface LoadReport {
   hash: number
 }
 
-/** Each caller makes at least one call, and no more once the time is over. */
+/**
+ * Each caller makes at least one call, and no more once the time is over.
+ * @param goesOn keeps the callers at work after that time
+ */
 export async function runLoad(
   { inFlight, durationMs }: Load,
   answers: Answers,
   call: (i: number) => Promise<void>,
+  goesOn = (): boolean => false,
 ): Promise<LoadReport> {
   const latenciesMs: number[] = []
   let calls = 0
@@ -43,7 +47,7 @@ export async function runLoad(
       const calledAt = performance.now()
       await call(calls++)
       latenciesMs.push(performance.now() - calledAt)
-    } while (performance.now() - startedAt < durationMs)
+    } while (performance.now() - startedAt < durationMs || goesOn())
   }
   await Promise.all(Array.from({ length: inFlight }, caller))
   const endedAt = performance.now()

@@ -1,7 +1,7 @@
 /** Debian's PostgreSQL on loopback, with a database of its own. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { chown, mkdtemp, rm } from 'node:fs/promises'
+import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { promisify } from 'node:util'
@@ -32,17 +32,39 @@ export interface Postgres extends AsyncDisposable {
   sql(statements: string): Promise<unknown>
 }
 
+interface Options {
+  /** Gets the server's folder. */
+  readonly parent?: string
+  readonly settings?: readonly string[]
+  /** By name, the texts of further files in that folder, which only the server may read. */
+  readonly files?: Readonly<Record<string, string>>
+  /** The port of a primary. The server begins with a copy of its folder, and is a standby. */
+  readonly standbyOf?: number
+}
+
 export async function startPostgres(
   port: number,
   logFile: string,
-  { parent = tmpdir(), settings = FOR_TESTS } = {},
+  { parent = tmpdir(), settings = FOR_TESTS, files = {}, standbyOf }: Options = {},
 ): Promise<Postgres> {
   const data = await mkdtemp(resolve(parent, 'waymark-postgres-'))
   if (isRoot) await chown(data, NOBODY, NOBODY)
-  await execute([...AS_USER, join(HOME, 'initdb'), '--no-sync', '-U', 'postgres', '-D', data])
+  const source = `host=127.0.0.1 port=${standbyOf} sslmode=disable`
+  const create =
+    standbyOf === undefined
+      ? [join(HOME, 'initdb')]
+      : [join(HOME, 'pg_basebackup'), '--checkpoint=fast', '-d', source]
+  await execute([...AS_USER, ...create, '--no-sync', '-U', 'postgres', '-D', data])
+  const signal = standbyOf === undefined ? {} : { 'standby.signal': '' }
+  for (const [name, text] of Object.entries({ ...files, ...signal })) {
+    await writeFile(join(data, name), text, { mode: 0o600 })
+    if (isRoot) await chown(join(data, name), NOBODY, NOBODY)
+  }
   const listen = ['-h', '127.0.0.1', '-p', `${port}`]
   const flags = [...listen, '-D', data, ...settings.flatMap(setting => ['-c', setting])]
-  const server = new Child([...AS_USER, join(HOME, 'postgres'), ...flags], { logFile, onLine() {} })
+  // A standby looks for a client certificate in its home, and fails if it cannot enter that.
+  const options = { logFile, onLine() {}, env: { HOME: data } }
+  const server = new Child([...AS_USER, join(HOME, 'postgres'), ...flags], options)
   const sql = (statements: string) =>
     execute([join(HOME, 'psql'), ...listen, '-U', 'postgres', '-c', statements])
   const answers = () => sql('select 1').then(Boolean, () => false)
