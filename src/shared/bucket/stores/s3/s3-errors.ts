@@ -87,7 +87,10 @@ const OF_CREDENTIALS: ReadonlySet<string> = new Set([
 /** Statuses after which a retry may succeed: time-outs, conflicts, too many requests. */
 const PASSING_STATUSES: ReadonlySet<number> = new Set([408, 409, 412, 423, 425, 429])
 
+const RESETS: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
+
 const NOT_FOUND = 404
+export const PRECONDITION_FAILED = 412
 const NOT_IMPLEMENTED = 501
 const UNSURE = 'UnsureAnswer'
 
@@ -122,6 +125,17 @@ export function isAbsent(error: unknown): boolean {
 
 export function isAboutCredentials(error: unknown): boolean {
   return OF_CREDENTIALS.has(nameOf(error))
+}
+
+export function isReset(error: unknown): boolean {
+  return RESETS.has((error as NodeJS.ErrnoException).code)
+}
+
+/** Whether a policy, a gateway or the service may have refused a body for being unsigned. */
+export function mayDemandHash(error: unknown): boolean {
+  if (error instanceof UnsureAnswer) return isRefusingStatus(error.status)
+  const [name, status] = [nameOf(error), statusOf(error)]
+  return name === 'XAmzContentSHA256Mismatch' || isRefused(name, status, 'put')
 }
 
 export function s3Error(error: unknown, place: S3Place): MetastoreError {

@@ -47,6 +47,7 @@ import {
   failedCall,
   isAbsent,
   isUnsupported,
+  PRECONDITION_FAILED,
   type S3Place,
   s3Error,
   statusOf,
@@ -60,8 +61,6 @@ const TIMEOUTS: S3Timeouts = { requestMs: STALL_MS, connectMs: 3_000 }
 
 /** The most that S3 takes in one request. */
 const DELETES_PER_CALL = 1000
-
-const PRECONDITION_FAILED = 412
 
 /** A call under way. */
 interface S3Call {

@@ -5,10 +5,10 @@
  */
 import { IncomingMessage } from 'node:http'
 import type { S3Client } from '@aws-sdk/client-s3'
+import { isReset } from './s3-errors.ts'
 
 type Handler = S3Client['config']['requestHandler']
 
-const RESETS: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
 /** After a reset so many answers end their connections: enough for the retry's requests. */
 const ANSWERS_AFTER_RESET = 8
 
@@ -24,7 +24,7 @@ export function droppingDoubtfulConnections(handler: Handler): Handler {
       if (doubtfulAnswers > 0) doubtfulAnswers--
       return answer
     } catch (error) {
-      if (RESETS.has((error as NodeJS.ErrnoException).code)) doubtfulAnswers = ANSWERS_AFTER_RESET
+      if (isReset(error)) doubtfulAnswers = ANSWERS_AFTER_RESET
       throw error
     }
   }
