@@ -7,12 +7,14 @@
  *  2. At most WAITING_MAX rounds wait, however many calls come while one hangs.
  */
 import { clock, integer, readFields, Slots, sharedRuns, withDefault } from 'waymark/internal'
+import { groupBy } from '../collections.ts'
 import type { MaintainedTopic, MaintenanceReport } from '../maintenance-types.ts'
 import { expectArray, invalid, type LogParts, type WritableStore } from '../parts.ts'
+import { Merges } from './merges.ts'
 import { Retention } from './retention.ts'
 import { Round, type Rule } from './round.ts'
 import type { MaintainedLog, Topic } from './runs.ts'
-import { ShardRewrites } from './shard-rewrites.ts'
+import { type LogsInProgress, ShardRewrites } from './shard-rewrites.ts'
 import { SparseObjects } from './sparse-objects.ts'
 
 const WAITING_MAX = 16
@@ -106,9 +108,9 @@ export class Maintainer {
   async #rewrite(round: Round, { shards, begunAtMs }: Retained): Promise<void> {
     const sparse = new SparseObjects(round, this.#lastRoundAtMs)
     this.#lastRoundAtMs = clock.wallMs()
-    for (const [shard, logs] of shards) {
-      await round.attempt('merge', shard, () => this.#rewritesOf(shard).merge(round, logs))
-    }
+    // Heavy shards stay apart, because more logs in a job would need a second copy.
+    const groups = groupBy(shards, ([shard]) => (this.#rewritesOf(shard).isLight ? -1 : shard))
+    for (const group of groups.values()) await this.#merge(round, new Map(group))
     // A later shard's merges may have left a shared object sparse for an earlier one.
     for (const [shard, logs] of shards) {
       await round.attempt('repack', shard, () =>
@@ -123,6 +125,22 @@ export class Maintainer {
       0,
       Math.round(clock.monotonicMs() - this.#caughtUpAtMs - INTERVAL_MS),
     )
+  }
+
+  /** Merges the shards together, so each of their uploads is read once. */
+  async #merge(round: Round, shards: Retained['shards']): Promise<void> {
+    const begun: { shard: number; rewrites: ShardRewrites; logs: LogsInProgress }[] = []
+    for (const [shard, all] of shards) {
+      const rewrites = this.#rewritesOf(shard)
+      const logs = await round.attempt('merge', shard, () => rewrites.beforeMerge(round, all))
+      if (logs !== undefined) begun.push({ shard, rewrites, logs })
+    }
+    const merges = new Merges(round, new Map(begun.flatMap(({ logs }) => [...logs])))
+    await merges.run().catch(error => round.onError('merge', error, { shards: [...shards.keys()] }))
+    for (const { shard, rewrites, logs } of begun) {
+      const appended = merges.appended.get(shard)
+      await round.attempt('merge', shard, () => rewrites.afterMerge(round, logs, appended))
+    }
   }
 
   /** In a new term, the stored marks may be ahead of this node's memory. */

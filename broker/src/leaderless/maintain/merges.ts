@@ -1,6 +1,6 @@
 /**
- * Merges the small extents of one shard, in passes. The first gathers the new objects in the order
- * of time. The next lists the results, and joins those that are still small.
+ * Merges the small extents of one or several shards, in passes. The first gathers the new objects
+ * in the order of time. The next lists the results, and joins those that are still small.
  *
  * Invariant: `mergedUpTo` passes only extents that a pass has listed and found in no need of a
  * merge, or that have been damaged for DAMAGED_MS.
@@ -24,20 +24,24 @@ const DAMAGED_MS = 3_600_000
 /** Beyond so many objects, one may count twice. */
 const NEW_IDS_MAX = 100_000
 
+/** What was appended to a shard since the last round. */
+export interface Appended extends Growth {
+  /** The shard's own part of these objects. */
+  ownBytes: number
+  readonly ids: Set<string>
+}
+
 export class Merges {
-  /** What was appended since the last round, also with `levelling: false` or after a failure. */
-  readonly growth: Growth = { sizeBytes: 0, objectCount: 0 }
+  /** By shard, also with `levelling: false` or after a failure. */
+  readonly appended: Map<number, Appended> = new Map()
   readonly #round: Round
-  readonly #shard: number
   readonly #logs: ReadonlyMap<MaintainedLog, Progress>
-  readonly #newIds = new Set<string>()
   readonly #newFrom = new Map<MaintainedLog, number>()
   /** The offset at which the next pass or round goes on. Without one, that is the log's end. */
   readonly #resumes = new Map<MaintainedLog, number>()
 
-  constructor(round: Round, shard: number, logs: ReadonlyMap<MaintainedLog, Progress>) {
+  constructor(round: Round, logs: ReadonlyMap<MaintainedLog, Progress>) {
     this.#round = round
-    this.#shard = shard
     this.#logs = logs
   }
 
@@ -62,9 +66,9 @@ export class Merges {
     starts: ReadonlyMap<MaintainedLog, number>,
   ): Promise<Map<MaintainedLog, number>> {
     const round = this.#round
-    const rewriter = new Rewriter(round, this.#shard, rule)
+    const rewriter = new Rewriter(round, rule)
     const wants = (extent: Extent, log: MaintainedLog): boolean => {
-      this.#countIfNew(extent, this.#logs.get(log) as Progress)
+      this.#countIfNew(extent, log)
       return round.parts.options.levelling && isSmall(extent.sizeBytes, log.topic)
     }
     const next = new Map<MaintainedLog, number>()
@@ -112,14 +116,22 @@ export class Merges {
     return offset
   }
 
-  #countIfNew({ objectId, lastOffset, sizeBytes, object }: Extent, progress: Progress): void {
+  #countIfNew({ objectId, lastOffset, sizeBytes, object }: Extent, log: MaintainedLog): void {
+    const progress = this.#logs.get(log) as Progress
     if (lastOffset < progress.mark.seenUpTo) return
     progress.mark.seenUpTo = lastOffset + 1
     progress.unmarkedRows++
-    if (this.#newIds.has(objectId)) return
-    this.growth.sizeBytes += object?.sizeBytes ?? sizeBytes
-    this.growth.objectCount++
-    if (this.#newIds.add(objectId).size === NEW_IDS_MAX) this.#newIds.clear()
+    const { shard } = log.route
+    let appended = this.appended.get(shard)
+    if (appended === undefined) {
+      appended = { sizeBytes: 0, objectCount: 0, ownBytes: 0, ids: new Set() }
+      this.appended.set(shard, appended)
+    }
+    appended.ownBytes += sizeBytes
+    if (appended.ids.has(objectId)) return
+    appended.sizeBytes += object?.sizeBytes ?? sizeBytes
+    appended.objectCount++
+    if (appended.ids.add(objectId).size === NEW_IDS_MAX) appended.ids.clear()
   }
 
   #advance(log: MaintainedLog, progress: Progress): void {

@@ -1,6 +1,6 @@
 /**
- * Replaces runs of one shard's extents by one extent each. It reads one job at a time, while the
- * objects of earlier jobs are uploaded.
+ * Replaces runs of extents by one extent each. It reads one job at a time, while the objects of
+ * earlier jobs are uploaded.
  *
  * Invariants
  *  1. A new extent has the offsets and the greatest timestamp of the old ones.
@@ -8,6 +8,7 @@
  *     up, the store rejects the later one.
  *  3. Records take at most MEMORY_BYTES, or a large job's bytes and two objects, unless a single
  *     extent exceeds an object. An upload counts twice, because the store copies it.
+ *  4. A job may have several shards, but a new object has one. A shard fails only its own logs.
  */
 import type { NewExtent } from 'waymark'
 import { Slots } from 'waymark/internal'
@@ -29,27 +30,33 @@ const PUTS_AT_ONCE = 12
 
 export class Rewriter {
   readonly #round: Round
-  readonly #shard: number
   readonly #rule: Rule
   readonly #uploads = new InFlight(MEMORY_BYTES)
   /** Appends wait behind one replacement at most. */
   readonly #commits = new Slots(1)
 
-  constructor(round: Round, shard: number, rule: Rule) {
+  constructor(round: Round, rule: Rule) {
     this.#round = round
-    this.#shard = shard
     this.#rule = rule
   }
 
   /** Leaves out the logs that another program has compacted, whose offsets have gaps. */
   async rewritable(runs: readonly Run[]): Promise<Run[]> {
-    if (runs.length === 0) return []
-    const logs = [...new Set(runs.map(({ log }) => log))]
-    const specs = logs.map(({ route, nextOffset }) => {
-      return { topicPartition: route, minExtentBytes: 0, minOffset: nextOffset }
-    })
-    const infos = await this.#round.parts.store.getLevelingInfo(specs, this.#round.reading)
-    const plain = new Set(logs.filter((_, i) => 'epoch' in infos[i] && infos[i].epoch === 0))
+    const round = this.#round
+    const plain = new Set<MaintainedLog>()
+    const all = new Set(runs.map(({ log }) => log))
+    for (const [shard, logs] of groupBy(all, ({ route }) => route.shard)) {
+      const specs = logs.map(({ route, nextOffset }) => {
+        return { topicPartition: route, minExtentBytes: 0, minOffset: nextOffset }
+      })
+      const infos = await round.attempt(this.#rule, shard, () =>
+        round.parts.store.getLevelingInfo(specs, round.reading),
+      )
+      for (const [i, log] of logs.entries()) {
+        if (infos === undefined) log.hasFailed = true
+        else if ('epoch' in infos[i] && infos[i].epoch === 0) plain.add(log)
+      }
+    }
     return runs.filter(({ log }) => plain.has(log))
   }
 
@@ -57,8 +64,8 @@ export class Rewriter {
   async run(jobs: readonly Job[]): Promise<void> {
     try {
       for (const job of jobs) {
-        if (this.#round.leads(this.#shard)) await this.#begin(job.filter(one => !one.log.hasFailed))
-        else for (const { log } of job) log.hasFailed = true
+        for (const { log } of job) log.hasFailed ||= !this.#round.leads(log.route.shard)
+        await this.#begin(job.filter(one => !one.log.hasFailed))
       }
     } finally {
       await this.#uploads.drained()
@@ -92,7 +99,7 @@ export class Rewriter {
       for (const { log } of copies) log.hasFailed = true
       // In a conflict, another node has rewritten or truncated one of the logs meanwhile.
       if (isConflict(error)) this.#round.behind.add(this.#rule)
-      else this.#round.onError(this.#rule, error, { shard: this.#shard })
+      else this.#round.onError(this.#rule, error, { shard: copies[0].log.route.shard })
     }
   }
 
@@ -141,7 +148,8 @@ function objectsOf(copies: readonly Copy[]): Copy[][] {
     const { topic } = log
     const nth = counts.get(log) ?? 0
     counts.set(log, nth + 1)
-    return `${nth} ${topic.retentionMs} ${topic.retentionBytes} ${isSmall(bytes.length, topic)}`
+    const limits = `${topic.retentionMs} ${topic.retentionBytes}`
+    return `${log.route.shard} ${nth} ${limits} ${isSmall(bytes.length, topic)}`
   })
   return [...groups.values()]
     .flatMap(group => inParts(group, bytesMax, bytesOfRun))

@@ -12,13 +12,17 @@ import { keyOf } from '../../upkeep/parts.ts'
 import { windowsOf } from './extent-windows.ts'
 import { jobsByTime } from './jobs.ts'
 import { homeOf, readMark, writeMark } from './marks.ts'
-import { Merges } from './merges.ts'
+import type { Appended } from './merges.ts'
 import { type Growth, isOutdated, SAMPLE_SIZE, type Survey } from './object-survey.ts'
 import { MARKED_ROWS_MIN, type Progress, ShardProgress } from './progress.ts'
 import { Rewriter } from './rewriter.ts'
 import { LOGS_AT_ONCE, type Round } from './round.ts'
 import { type MaintainedLog, type Run, runsOf } from './runs.ts'
 import type { SparseObjects } from './sparse-objects.ts'
+
+const LIGHT_BYTES = 128 * 1024
+
+export type LogsInProgress = ReadonlyMap<MaintainedLog, Progress>
 
 /** The objects that the last scan has found due. */
 interface Due {
@@ -29,6 +33,8 @@ interface Due {
 
 export class ShardRewrites {
   readonly term: number | undefined
+  /** The shard has had so little of each upload that one GET can serve other shards too. */
+  isLight = false
   readonly #shard: number
   readonly #progress = new ShardProgress()
   /** Without one, the next round scans the objects. */
@@ -41,15 +47,19 @@ export class ShardRewrites {
     this.term = term
   }
 
-  async merge(round: Round, logs: readonly MaintainedLog[]): Promise<void> {
+  /** @returns the logs to merge */
+  async beforeMerge(round: Round, logs: readonly MaintainedLog[]): Promise<LogsInProgress> {
     if (!this.#hasReadSurvey) await this.#readSurvey(round)
     const progress = await this.#progress.load(round, logs)
     await this.#trim(round, progress)
-    const merges = new Merges(round, this.#shard, progress)
-    try {
-      await merges.run()
-    } finally {
-      await this.#noteGrowth(round, merges.growth)
+    return progress
+  }
+
+  /** It follows a merge that has failed too. */
+  async afterMerge(round: Round, progress: LogsInProgress, appended?: Appended): Promise<void> {
+    if (appended !== undefined) {
+      this.isLight = appended.ownBytes < appended.objectCount * LIGHT_BYTES
+      await this.#noteGrowth(round, appended)
     }
     await this.#progress.save(round, progress)
   }
@@ -88,14 +98,14 @@ export class ShardRewrites {
   }
 
   async #noteGrowth(round: Round, { sizeBytes, objectCount }: Growth): Promise<void> {
-    if (this.#survey === undefined || objectCount === 0) return
+    if (this.#survey === undefined) return
     this.#survey.growth.sizeBytes += sizeBytes
     this.#survey.growth.objectCount += objectCount
     await writeMark(round, homeOf(round.parts.store, this.#shard), 'objects', this.#survey)
   }
 
   /** The store keeps the whole extent in which a log was truncated, and counts it as used. */
-  async #trim(round: Round, all: ReadonlyMap<MaintainedLog, Progress>): Promise<void> {
+  async #trim(round: Round, all: LogsInProgress): Promise<void> {
     const firstOf = ({ route, startOffset }: MaintainedLog): Promise<Extent | undefined> =>
       round.attempt('merge', this.#shard, () =>
         round.parts.store.findByOffset(route, startOffset, round.reading),
@@ -112,7 +122,7 @@ export class ShardRewrites {
         return isDue ? [{ log, extents: [first] }] : []
       },
     )
-    const rewriter = new Rewriter(round, this.#shard, 'merge')
+    const rewriter = new Rewriter(round, 'merge')
     const runs = await rewriter.rewritable(found.flat())
     await rewriter.run(await inTurns(jobsByTime(runs)))
     await mapConcurrent(runs, LOGS_AT_ONCE, async ({ log }) => {
@@ -130,7 +140,7 @@ export class ShardRewrites {
     logs: readonly MaintainedLog[],
     ids: ReadonlySet<string>,
   ): Promise<void> {
-    const rewriter = new Rewriter(round, this.#shard, 'repack')
+    const rewriter = new Rewriter(round, 'repack')
     const starts = new Map(logs.map(log => [log, log.startOffset]))
     const wants = ({ objectId }: Extent): boolean => ids.has(objectId)
     for await (const window of windowsOf(round, { rule: 'repack', starts, wants })) {
