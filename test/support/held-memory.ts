@@ -21,7 +21,7 @@ export async function heldMib(): Promise<number> {
 /** @param before an earlier heldMib() */
 export async function expectGrowthAtMost(mib: number, before: number): Promise<void> {
   let grown = (await heldMib()) - before
-  // Spare buffers are freed when they have been idle for a second (spare-buffers.ts), and a
+  // Spare buffers are freed when they have been idle for four seconds (buffer-pool.ts), and a
   // check thread lets go of them a second after its last task (returned-memory.ts).
   for (let i = 0; i < 10 && grown > mib; i++) {
     await sleep(500)

@@ -15,6 +15,8 @@ import { type RetryOptions, withRetry } from './retry.ts'
 const SINGLE_GET_BYTES_MAX = 16 * 1024 * 1024
 const PART_BYTES = 8 * 1024 * 1024
 const PARTS_AT_ONCE = 4
+/** Objects differ in size, so a body may lie in a spare of twice its size. */
+const BODY_GROWTH_MAX = 2
 
 /** The memory in which this thread joins lent pieces. */
 const spareBodies = new SpareBuffers(4)
@@ -45,7 +47,8 @@ export async function putLentObject(
   lent: readonly LentPiece[],
   options: RetryOptions,
 ): Promise<null> {
-  const body = spareBodies.take(lent.reduce((sum, { bytes }) => sum + bytes.length, others.length))
+  const sizeBytes = lent.reduce((sum, { bytes }) => sum + bytes.length, others.length)
+  const body = spareBodies.take(sizeBytes, BODY_GROWTH_MAX)
   joinLent(others, lent, body)
   let puts = 0
   let isSent = false

@@ -7,6 +7,10 @@
 import { clock, type Timer } from '../clock.ts'
 import { askForCollection, COUNTED_BYTES_MAX } from './dropped-memory.ts'
 
+/** A collection that is due waits for a pause of this share of the delay, but not for ever. */
+const PAUSE_SHARE = 1 / 5
+const DELAYS_MAX = 12
+
 /** The lender's side. Each task with lent memory carries `everLentBytes`. */
 export class LoanCounter {
   /** The bytes of all different buffers so far. */
@@ -26,9 +30,12 @@ export class ReturnedMemory {
   readonly #collect: () => void
   /** `everLentBytes` at the last collection. */
   #collectedAt = 0
+  /** When the first and the last task since the timer's last collection have ended. */
+  #firstAtMs = 0
+  #lastAtMs = 0
   #timer: Timer | undefined
 
-  /** @param delayMs a collection follows each task within this time */
+  /** @param delayMs a collection is due so long after a task */
   constructor(delayMs: number, collect: () => void = askForCollection) {
     this.#delayMs = delayMs
     this.#collect = collect
@@ -40,11 +47,17 @@ export class ReturnedMemory {
       this.#collectedAt = everLentBytes
       this.#collect()
     }
-    this.#timer ??= clock.setTimeout(this.#onDue, this.#delayMs).unref()
+    this.#lastAtMs = clock.monotonicMs()
+    if (this.#timer !== undefined) return
+    this.#firstAtMs = this.#lastAtMs
+    this.#timer = clock.setTimeout(this.#onDue, this.#delayMs).unref()
   }
 
   readonly #onDue = (): void => {
-    this.#timer = undefined
-    this.#collect()
+    const latestMs = this.#firstAtMs + DELAYS_MAX * this.#delayMs
+    const pausedAtMs = this.#lastAtMs + PAUSE_SHARE * this.#delayMs
+    const leftMs = Math.min(pausedAtMs, latestMs) - clock.monotonicMs()
+    this.#timer = leftMs >= 1 ? clock.setTimeout(this.#onDue, leftMs).unref() : undefined
+    if (this.#timer === undefined) this.#collect()
   }
 }

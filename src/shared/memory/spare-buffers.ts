@@ -21,6 +21,7 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
   idleMs: number = IDLE_MS
   readonly #steps: number
   readonly #allocate: (sizeBytes: number) => Memory
+  /** The size that was given last comes last. */
   readonly #bySize = new Map<number, Stock<Memory>>()
   #spareBytes = 0
   /** Runs while there is a stock. */
@@ -35,25 +36,29 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
     this.#steps = steps
   }
 
-  /** The beginning of a buffer that is larger by less than a step. It has any contents. */
-  take(sizeBytes: number): Buffer<Memory> {
-    const stepBytes = Math.max(1, 2 ** (31 - Math.clz32(sizeBytes)) / this.#steps)
-    const roomBytes = Math.ceil(sizeBytes / stepBytes) * stepBytes
-    const stock = this.#bySize.get(roomBytes)
-    const spare = stock?.spares.pop()
-    if (stock !== undefined) stock.isUsed = true
-    if (spare !== undefined) this.#spareBytes -= roomBytes
+  /**
+   * The beginning of a buffer with any contents. A new one is larger by less than a step.
+   * @param growthMax a spare may have so many times `sizeBytes`. The smallest one is taken
+   */
+  take(sizeBytes: number, growthMax = 1): Buffer<Memory> {
+    const roomBytes = this.#roomFor(sizeBytes)
+    let spare = this.#takeSpare(roomBytes)
+    for (let bytes = roomBytes; spare === undefined; spare = this.#takeSpare(bytes)) {
+      bytes = this.#roomFor(bytes + 1)
+      if (bytes > growthMax * sizeBytes) break
+    }
     return Buffer.from(spare ?? this.#allocate(roomBytes), 0, sizeBytes) as Buffer<Memory>
   }
 
   /** @param memory from take(); no view on it may be used any more */
   give(memory: Memory): void {
     const { byteLength } = memory
-    if (this.#spareBytes + byteLength > this.bytesMax) {
+    if (!this.#makeRoom(byteLength)) {
       drop(memory)
       return
     }
     const stock = this.#bySize.get(byteLength) ?? { spares: [], isUsed: true }
+    this.#bySize.delete(byteLength)
     this.#bySize.set(byteLength, stock)
     stock.spares.push(memory)
     this.#spareBytes += byteLength
@@ -67,6 +72,32 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
     this.#spareBytes = 0
     clock.clear(this.#timer)
     this.#timer = undefined
+  }
+
+  #roomFor(sizeBytes: number): number {
+    const stepBytes = Math.max(1, 2 ** (31 - Math.clz32(sizeBytes)) / this.#steps)
+    return Math.ceil(sizeBytes / stepBytes) * stepBytes
+  }
+
+  #takeSpare(sizeBytes: number): Memory | undefined {
+    const stock = this.#bySize.get(sizeBytes)
+    if (stock === undefined) return undefined
+    stock.isUsed = true
+    if (stock.spares.length > 0) this.#spareBytes -= sizeBytes
+    return stock.spares.pop()
+  }
+
+  /** Frees spares of other sizes, which a past load may have left. */
+  #makeRoom(neededBytes: number): boolean {
+    const fits = (): boolean => this.#spareBytes + neededBytes <= this.bytesMax
+    if (fits() || neededBytes > this.bytesMax) return fits()
+    for (const [sizeBytes, { spares }] of this.#bySize) {
+      while (sizeBytes !== neededBytes && spares.length > 0 && !fits()) {
+        this.#spareBytes -= sizeBytes
+        drop(spares.pop() as Memory)
+      }
+    }
+    return fits()
   }
 
   #freeIdle(): void {

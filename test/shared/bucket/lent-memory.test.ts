@@ -10,8 +10,11 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { getCallerObject, putLentObject } from '../../../src/shared/bucket/caller-objects.ts'
 import type { LentGetOptions } from '../../../src/shared/bucket/lent-get.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
+import { RepeatingStore } from '../../../src/shared/bucket/repeating-store.ts'
+import { newPaceWords, RequestPaces } from '../../../src/shared/bucket/request-paces.ts'
 import { readBody } from '../../../src/shared/bucket/stores/read-body.ts'
 import type { GetTarget } from '../../../src/shared/memory/lent-memory.ts'
+import { simulateClock } from '../../support/simulated-clock.ts'
 
 const MIB = 1024 * 1024
 const SIZE = 64 * 1024
@@ -120,4 +123,40 @@ test('a put that is held back keeps its bytes, and other bodies are used again',
   const [heldBack, , second, third] = bodies
   assert.ok(Buffer.alloc(SIZE, 1).equals(heldBack))
   assert.equal(third.buffer, second.buffer)
+})
+
+/** Smaller bodies follow, which would fit into the first one's memory. */
+async function expectKept(first: Uint8Array): Promise<void> {
+  const store = storeOf({ put: async () => 'created' })
+  for (const bytes of [shared(first.length, 2), shared(0.75 * first.length, 3)]) {
+    await putLentObject(store, 'k', NOTHING, [{ after: 0, bytes }], SOON)
+  }
+  assert.ok(Buffer.alloc(first.length, 1).equals(first))
+}
+
+test('the body of a put that has failed is not used again', async () => {
+  let sent: Uint8Array = NOTHING
+  const put = async (_: string, body: Uint8Array) => {
+    sent = body
+    throw new Error('the connection is lost')
+  }
+  const store = storeOf({ put, head: async () => null })
+  const pieces = [{ after: 0, bytes: shared(4 * SIZE, 1) }]
+  await assert.rejects(putLentObject(store, 'k', NOTHING, pieces, { ...SOON, attemptsMax: 1 }))
+  assert.equal(sent.length, 4 * SIZE)
+  await expectKept(sent)
+})
+
+test('the body of a put that its repeat has overtaken is not used again', async t => {
+  const finish = simulateClock(t)
+  const bodies: Uint8Array[] = []
+  const slow = storeOf({
+    put: (_, body) =>
+      bodies.push(body) === 1 ? new Promise(() => {}) : Promise.resolve('created'),
+  })
+  const store = new RepeatingStore(slow, new RequestPaces(newPaceWords()), 'reads and puts')
+  const pieces = [{ after: 0, bytes: shared(16 * SIZE, 1) }]
+  await finish(putLentObject(store, 'k', NOTHING, pieces, { deadlineMs: 20_000 }))
+  assert.equal(store.hasRepeatedPut, true)
+  await expectKept(bodies[0])
 })

@@ -1,34 +1,50 @@
 /** Goal: dropped shared memory is collected, and memory that is used again costs no collection. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { clock } from '../../../src/shared/clock.ts'
+import { type TestContext, test } from 'node:test'
 import { newSharedMemory } from '../../../src/shared/memory/dropped-memory.ts'
 import { Loans } from '../../../src/shared/memory/loans.ts'
 import { ReturnedMemory } from '../../../src/shared/memory/returned-memory.ts'
+import { mockClock } from '../../support/mock-clock.ts'
 import { until } from '../../support/until.ts'
 
 const MIB = 1024 * 1024
 
+function newBorrower(t: TestContext) {
+  mockClock(t)
+  const loans = new Loans()
+  const borrower = {
+    collections: 0,
+    lend: (memory: SharedArrayBuffer): void =>
+      returned.note(loans.ofGet(new Uint8Array(memory)).everLentBytes),
+  }
+  const returned = new ReturnedMemory(1000, () => borrower.collections++)
+  return borrower
+}
+
 test('a thread collects for each 64 MiB of new buffers, and a while after a task', t => {
-  const timers: (() => void)[] = []
-  t.mock.method(clock, 'setTimeout', (task: () => void) => {
-    timers.push(task)
-    return { unref: () => ({}) }
-  })
-  let collections = 0
-  const [loans, returned] = [new Loans(), new ReturnedMemory(1000, () => collections++)]
-  const lend = (memory: SharedArrayBuffer): void =>
-    returned.note(loans.ofGet(new Uint8Array(memory)).everLentBytes)
+  const borrower = newBorrower(t)
   const same = new SharedArrayBuffer(8 * MIB)
-  for (let i = 0; i < 100; i++) lend(same)
-  assert.equal(collections, 0)
-  for (let i = 0; i < 15; i++) lend(new SharedArrayBuffer(8 * MIB))
-  assert.equal(collections, 2)
-  assert.equal(timers.length, 1, 'later tasks have put the collection off')
-  timers[0]()
-  assert.equal(collections, 3)
-  lend(same)
-  assert.equal(timers.length, 2)
+  for (let i = 0; i < 100; i++) borrower.lend(same)
+  assert.equal(borrower.collections, 0)
+  for (let i = 0; i < 15; i++) borrower.lend(new SharedArrayBuffer(8 * MIB))
+  assert.equal(borrower.collections, 2)
+  for (const expected of [3, 4]) {
+    t.mock.timers.tick(999)
+    assert.equal(borrower.collections, expected - 1)
+    t.mock.timers.tick(1)
+    assert.equal(borrower.collections, expected)
+    borrower.lend(same)
+  }
+})
+
+test('tasks that never pause put a collection off, but not for ever', t => {
+  const borrower = newBorrower(t)
+  const same = new SharedArrayBuffer(MIB)
+  for (let ms = 0; ms < 25_000; ms += 100) {
+    borrower.lend(same)
+    t.mock.timers.tick(100)
+  }
+  assert.equal(borrower.collections, 2)
 })
 
 test('new shared memory brings about the collection of what was dropped', async () => {

@@ -34,3 +34,22 @@ test('no more than 96 MiB are kept', () => {
   assert.equal(first[3].byteLength, 0, 'the buffer beyond the limit is freed at once')
   spares.clear()
 })
+
+test('the smallest spare is taken that is not too large', () => {
+  const spares = new SpareBuffers(4)
+  for (const size of [3, 2.5, 1.25]) spares.give(spares.take(size * MIB).buffer)
+  const sizes = [1, 2, 2, 2].map(growth => spares.take(1.5 * MIB, growth).buffer.byteLength / MIB)
+  assert.deepEqual(sizes, [1.5, 2.5, 3, 1.5])
+  spares.clear()
+})
+
+test('the spares of a past load make room for those of the present one', () => {
+  const spares = new SpareBuffers(1)
+  spares.bytesMax = 7 * MIB
+  const [past, recent, present] = [2, 1, 4].map(size => spares.take(size * MIB).buffer)
+  const second = spares.take(MIB).buffer
+  for (const buffer of [past, recent, second, present]) spares.give(buffer)
+  assert.deepEqual([past.byteLength, recent.byteLength], [0, MIB])
+  assert.equal(spares.take(4 * MIB).buffer, present)
+  spares.clear()
+})

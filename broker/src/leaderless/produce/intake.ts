@@ -190,7 +190,8 @@ export class Intake {
   }
 
   #hasRoom(shard: number, sizeBytes: number): boolean {
-    const freeBytes = this.#parts.options.bufferBytesMax - this.#usedBytes
+    const freeBytes =
+      this.#parts.options.bufferBytesMax - this.#usedBytes - this.#uploader.slackBytes
     return this.#shardBytes[shard] + sizeBytes <= freeBytes || this.#usedBytes === 0
   }
 

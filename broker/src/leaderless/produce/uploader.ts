@@ -14,7 +14,7 @@ import { type AppendBatch, roomOf } from 'waymark'
 import { clock, copyBytes, networkLimitMs, type Timer } from 'waymark/internal'
 import { UploadBacklog } from '../../log/upload/upload-backlog.ts'
 import { UploadInterval } from '../../log/upload/upload-interval.ts'
-import { release } from '../../memory/buffer-pool.ts'
+import { release, slackOf } from '../../memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 import { inLayoutOrder } from '../../upkeep/parts.ts'
@@ -46,6 +46,8 @@ type Upload = Promise<Uploaded | KafkaError>
 export class Uploader {
   readonly backlog: UploadBacklog
   readonly uploads: OpenUploads
+  /** What the buffers of the uploads have besides their batches. */
+  slackBytes = 0
   readonly #interval: UploadInterval
   readonly #parts: LogParts<WritableStore>
   readonly #committer: Committer
@@ -151,7 +153,7 @@ export class Uploader {
   /** Uploads one object. @returns its outcome for each section */
   #upload(sections: readonly Section[], id: string | Promise<string>): Upload[] {
     const sizeBytes = bytesOf(sections)
-    const body = this.#parts.cache.buffers.lease(sizeBytes)
+    const body = this.#parts.cache.buffers.lease(sizeBytes, 'roomy')
     const moved = moveBatches(sections, body)
     const putting = this.#put(id, body)
     return moved.map(batches =>
@@ -164,6 +166,7 @@ export class Uploader {
 
   async #put(id: string | Promise<string>, body: Buffer): Promise<string> {
     const { cache, observer } = this.#parts
+    this.slackBytes += slackOf(body)
     try {
       const objectId = await id
       await this.uploads.put(objectId, body)
@@ -173,6 +176,7 @@ export class Uploader {
       observer.onFailure('upload', error)
       throw error
     } finally {
+      this.slackBytes -= slackOf(body)
       release(body)
     }
   }

@@ -9,7 +9,13 @@
  */
 import type { ByteRange, Priority, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
-import { adopt, type BufferPool, LEASED_BYTES_MIN, release } from '../../memory/buffer-pool.ts'
+import {
+  adopt,
+  type BufferPool,
+  LEASED_BYTES_MIN,
+  release,
+  slackOf,
+} from '../../memory/buffer-pool.ts'
 import { type ObjectRange, PATIENCE_MS, type Piece } from './piece.ts'
 import { ReadQueue, type Room } from './read-queue.ts'
 
@@ -20,7 +26,8 @@ const MALLOC_HEADER_BYTES = 16
 export type ReadStore = Pick<ReadReplica, 'objects'> & Partial<Pick<ReadReplica, 'host'>>
 
 interface GetEvents {
-  onSent(piece: Piece): void
+  /** @param slackBytes its buffer is larger than the piece by so much */
+  onSent(piece: Piece, slackBytes: number): void
   onEnded(piece: Piece): void
 }
 
@@ -74,12 +81,10 @@ export class PieceGets {
 
   async #send(piece: Piece, priority: Priority): Promise<void> {
     if (!piece.isPending || this.#abortReason !== undefined) return
-    const { objectId, position, sizeBytes } = piece
     const sentAtMs = clock.monotonicMs()
     piece.state = 'sent'
-    this.#events.onSent(piece)
     try {
-      const bytes = await this.#getHeld(objectId, { position, sizeBytes }, priority)
+      const bytes = await this.#getHeld(piece, priority)
       this.#succeededAtMs = clock.monotonicMs()
       if (piece.isPending) this.#resolve(piece, bytes)
       else release(bytes)
@@ -116,19 +121,29 @@ export class PieceGets {
     this.queue.leave(piece)
   }
 
+  /** A small lease is not shared memory, so a read into it would only add a buffer and a copy. */
+  #leaseFor(range: ByteRange): Buffer | undefined {
+    if (!this.#buffers.isShared || range.sizeBytes < LEASED_BYTES_MIN) return undefined
+    const skew = skewOf(range)
+    return this.#buffers.lease(skew + range.sizeBytes, 'roomy').subarray(skew)
+  }
+
   /** The caller holds the result (buffer-pool.ts). */
-  async #getHeld(objectId: string, range: ByteRange, priority: Priority): Promise<Buffer> {
+  async #getHeld(piece: Piece, priority: Priority): Promise<Buffer> {
     const { objects } = this.#store
-    // A small lease is not shared memory, so a read into it would only add a buffer and a copy.
-    if (!this.#buffers.isShared || range.sizeBytes < LEASED_BYTES_MIN) {
+    const { objectId, position, sizeBytes } = piece
+    const range = { position, sizeBytes }
+    const into = this.#leaseFor(range)
+    const slackBytes = into === undefined ? 0 : slackOf(into)
+    this.queue.grow(piece, slackBytes)
+    this.#events.onSent(piece, slackBytes)
+    if (into === undefined) {
       const bytes = this.#buffers.inOwnMemory(
         await objects.get(objectId, range, { overload: 'wait', priority }),
       )
       adopt(bytes)
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     }
-    const skew = skewOf(range)
-    const into = this.#buffers.lease(skew + range.sizeBytes).subarray(skew)
     try {
       await objects.get(objectId, range, { into, overload: 'wait', priority })
       return into

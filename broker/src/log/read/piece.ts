@@ -21,6 +21,8 @@ export class Piece implements ObjectRange {
   readonly sizeBytes: number
   /** The topic that the piece was read for. */
   readonly topicId: string
+  /** All that the piece keeps in memory. It grows when the piece gets a larger buffer. */
+  memoryBytes: number
   readonly askedAtMs: number = clock.monotonicMs()
   readonly reading: Promise<Buffer>
   rank: Rank
@@ -48,6 +50,7 @@ export class Piece implements ObjectRange {
     this.objectId = objectId
     this.position = position
     this.sizeBytes = sizeBytes
+    this.memoryBytes = sizeBytes + PIECE_BYTES
     this.topicId = topicId
     this.rank = rank
     this.reading = new Promise((resolve, reject) => {

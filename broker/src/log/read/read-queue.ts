@@ -60,8 +60,8 @@ export class ReadQueue<T extends Turn> {
   readonly #lines: Record<Rank, T[]> = { new: [], first: [], later: [] }
   readonly #places: Record<Rank | 'upkeep', number> = { new: 0, first: 0, later: 0, upkeep: 0 }
   readonly #bytes: Record<Rank, number> = { new: 0, first: 0, later: 0 }
-  /** The turns that `#bytes` counts. Some readers leave theirs to the garbage collector. */
-  readonly #admitted = new WeakSet<T>()
+  /** What `#bytes` counts for each turn. Some readers leave theirs to the garbage collector. */
+  readonly #admitted = new WeakMap<T, number>()
   readonly #upkeep: { places: number; begin(): void }[] = []
   /** The places of the consumers' reads that run or wait. */
   #wanted = 0
@@ -116,9 +116,16 @@ export class ReadQueue<T extends Turn> {
     this.enter(turn)
   }
 
+  /** Counts further bytes for a turn that was sent. */
+  grow(turn: T, sizeBytes: number): void {
+    this.#bytes[turn.rank] += sizeBytes
+    this.#admitted.set(turn, (this.#admitted.get(turn) ?? 0) + sizeBytes)
+  }
+
   /** Frees the turn's bytes, or ends its wait. */
   leave(turn: T): void {
-    if (this.#admitted.delete(turn)) this.#bytes[turn.rank] -= turn.sizeBytes + PIECE_BYTES
+    const countedBytes = this.#admitted.get(turn) ?? 0
+    if (this.#admitted.delete(turn)) this.#bytes[turn.rank] -= countedBytes
     else if (!this.#withdraw(turn)) return
     this.#admit()
   }
@@ -203,8 +210,7 @@ export class ReadQueue<T extends Turn> {
     const places = placesOfRead(sizeBytes)
     const passes = rank === 'new' || (rank === 'first' && this.#places.first < PASSING_PLACES)
     this.#places[rank] += places
-    this.#bytes[rank] += sizeBytes + PIECE_BYTES
-    this.#admitted.add(turn)
+    this.grow(turn, sizeBytes + PIECE_BYTES)
     await this.#send(turn, passes ? 'read' : 'backlog')
     if (rank !== 'new') {
       this.#window = Math.min(PLACES_AHEAD, this.#window + (GROWTH - 1) * places)

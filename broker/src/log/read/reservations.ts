@@ -13,7 +13,7 @@
  *  4. Long pauses pin at most half of the limit, because such a consumer may have left after all.
  */
 import { clock, type Timer } from 'waymark/internal'
-import { type ObjectRange, PIECE_BYTES, type Piece } from './piece.ts'
+import type { ObjectRange, Piece } from './piece.ts'
 
 /** A GET that was not sent is cheap to ask for again, so it expires sooner. */
 const QUEUED_MS = 3000
@@ -85,7 +85,7 @@ export class Reservations {
       this.pinnedBytes < this.#bytesMax / (reservation.isFirst ? 1 : 2)
     ) {
       reservation.isPinned = true
-      this.pinnedBytes += piece.sizeBytes + PIECE_BYTES
+      this.pinnedBytes += piece.memoryBytes
     }
     return reservation.isPinned
   }
@@ -95,7 +95,7 @@ export class Reservations {
     const reservation = this.#all.get(piece)
     if (reservation === undefined) return false
     this.#all.delete(piece)
-    if (reservation.isPinned) this.pinnedBytes -= piece.sizeBytes + PIECE_BYTES
+    if (reservation.isPinned) this.pinnedBytes -= piece.memoryBytes
     if (!isServed) this.#remember(piece, reservation.atMs)
     if (this.#all.size === 0) {
       clock.clear(this.#timer)
@@ -135,7 +135,7 @@ export class Reservations {
       if (overMs < 0) continue
       const isInTheWay = isPinned && pausedBytes >= this.#bytesMax / 2
       if (overMs >= 2 * piece.pauseMs || isInTheWay) this.#onExpired(piece)
-      else if (isPinned) pausedBytes += piece.sizeBytes + PIECE_BYTES
+      else if (isPinned) pausedBytes += piece.memoryBytes
     }
   }
 }
