@@ -47,6 +47,13 @@ interface Job {
   reject(error: Error): void
 }
 
+const YOUNG_MB = 12
+/**
+ * Bodies and the chunks of sockets are garbage outside the heap, and about 10 MB of it cost a full
+ * collection. In a young generation this small, a scavenge comes first and frees them.
+ */
+const CLOUD_YOUNG_MB = 3
+
 /** Loads the bucket's client on a new thread, by a request that `send` takes there. */
 export type WarmUp = (send: (request: IoRequest) => Promise<IoAnswer>) => Promise<void>
 
@@ -54,17 +61,7 @@ export class IoThreads {
   readonly #limits: { min: number; max: number }
   readonly #tasksAThread: number
   readonly #warmUp: WarmUp | undefined
-  readonly #pool = new ThreadPool<IoRequest, IoAnswer>({
-    entry: new URL('../../workers/io-thread.cjs', import.meta.url),
-    youngGenerationMb: 12,
-    isStoppable: true,
-    idleMs: IDLE_MS,
-    kept: () => this.#threadsWanted,
-    pauseMs: failures => backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX, Math.random()),
-    onReady: thread => this.#onReady(thread),
-    onFailure: (error, wasReady) => (wasReady ? this.#advance() : this.#notStarted(error)),
-    onPauseEnd: () => this.#advance(),
-  })
+  readonly #pool: ThreadPool<IoRequest, IoAnswer>
   /**
    * The most urgent first. Each priority has two, so that a job that makes tables holds up no other
    * while it waits.
@@ -81,11 +78,25 @@ export class IoThreads {
   #hasWorked = false
   #isClosed = false
 
-  /** @param tasksAThread the places of one priority, for each thread that the pool may have */
+  /**
+   * @param tasksAThread the places of one priority, for each thread that the pool may have
+   * @param warmUp for a bucket in a cloud
+   */
   constructor(limits: { min: number; max: number }, tasksAThread: number, warmUp?: WarmUp) {
     this.#warmUp = warmUp
     this.#limits = limits
     this.#tasksAThread = tasksAThread
+    this.#pool = new ThreadPool<IoRequest, IoAnswer>({
+      entry: new URL('../../workers/io-thread.cjs', import.meta.url),
+      youngGenerationMb: warmUp === undefined ? YOUNG_MB : CLOUD_YOUNG_MB,
+      isStoppable: true,
+      idleMs: IDLE_MS,
+      kept: () => this.#threadsWanted,
+      pauseMs: failures => backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX, Math.random()),
+      onReady: thread => this.#onReady(thread),
+      onFailure: (error, wasReady) => (wasReady ? this.#advance() : this.#notStarted(error)),
+      onPauseEnd: () => this.#advance(),
+    })
   }
 
   get workers(): Worker[] {
