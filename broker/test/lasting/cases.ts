@@ -34,7 +34,11 @@ const UNREFUSED: Limits = { refused: 0, timeouts: 0 }
 
 const CASES = {
   'thin-link': { scenario: THIN, ...SHEDS },
-  'thin-link-plain': { scenario: { ...THIN, idempotent: false }, ...SHEDS },
+  'thin-link-plain': {
+    scenario: { ...THIN, idempotent: false },
+    ...SHEDS,
+    most: { ...SHEDS.most, duplicates: 0, overtakers: 0 },
+  },
   'thin-link-librdkafka': {
     scenario: {
       ...{ ...THIN, client: 'librdkafka', producers: 160, width: 2 },

@@ -6,6 +6,7 @@
  * client's default is 300000.
  * @slow
  * @release
+ * @twoCores
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
