@@ -91,7 +91,7 @@ function isKnownSplit({ relation, sequence }: Fork): boolean {
 export interface RetirementMode {
   readonly isForced: boolean
   /** An operator can answer a refusal. A program may not expect one, except for a split. */
-  readonly isCommand?: boolean
+  readonly isStrict?: boolean
   /** Nothing will be retired, so the warnings do not say how to undo that. */
   readonly isDryRun?: boolean
 }
@@ -106,7 +106,7 @@ export async function checkRetirement(
   io: IoRunner,
   own: ClusterFile,
   retiring: ClusterFile,
-  { isForced, isCommand, isDryRun, logger }: RetirementMode & { logger: Logger },
+  { isForced, isStrict, isDryRun, logger }: RetirementMode & { logger: Logger },
 ): Promise<void> {
   const { clusterId } = retiring
   const undo = `To undo the retirement, run "waymark retire ${clusterId} --cancel"`
@@ -120,7 +120,7 @@ export async function checkRetirement(
     const loss = lossOf(later, `${isSplit ? 'its split' : 'cluster'} ${own.clusterId}`)
     const isRefused = later.shards.some((shard, i) => {
       if (forks.every(isKnownSplit)) return hasData(shard)
-      return isCommand && shard.hasClientWrites && WHOLE_COPIES.includes(forks[i].relation)
+      return isStrict && shard.hasClientWrites && WHOLE_COPIES.includes(forks[i].relation)
     })
     if (isRefused && !isForced) {
       throw conflict(

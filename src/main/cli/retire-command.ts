@@ -1,7 +1,7 @@
 /** The work of `waymark retire` and `waymark-broker retire`. */
-import { retireRelative } from '../api/lineage.ts'
+import { Metastore } from '../api/metastore.ts'
 import { SILENT } from '../base/logger.ts'
-import { checkOptions, type MetastoreOptions } from '../options/options.ts'
+import type { MetastoreOptions } from '../options/options.ts'
 
 export interface RetireFlags {
   readonly cancel?: true
@@ -9,10 +9,7 @@ export interface RetireFlags {
   readonly dryRun?: true
 }
 
-/**
- * As Metastore.retire(), but it refuses the source of every whole copy that lacks its writes.
- * @returns the ids of the related clusters that are left
- */
+/** @returns the ids of the related clusters that are left */
 export function retireAsCommand(
   options: MetastoreOptions,
   clusterId: string,
@@ -20,6 +17,6 @@ export function retireAsCommand(
   warn: (message: string) => void,
 ): Promise<string[]> {
   const logger = { ...SILENT, warn: (_: object, message: string) => warn(message) }
-  const mode = { isCommand: true, isForced: force === true, isDryRun: dryRun === true }
-  return retireRelative(checkOptions({ ...options, logger }), clusterId, mode)
+  const how = { strict: true, force: force === true, dryRun: dryRun === true }
+  return Metastore.retire({ ...options, logger }, clusterId, how)
 }

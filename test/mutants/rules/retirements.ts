@@ -8,7 +8,7 @@ export const RETIREMENT_MUTANTS: readonly Mutant[] = [
   {
     rule: 'the command refuses to retire the source of a whole copy that lacks its writes',
     file: 'src/main/bootstrap/origin-checks.ts',
-    find: 'isCommand && shard.hasClientWrites',
+    find: 'isStrict && shard.hasClientWrites',
     replacement: 'false',
     test: [LATER, 'the source of a'],
   },

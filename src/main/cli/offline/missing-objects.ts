@@ -8,12 +8,13 @@
  */
 
 import { objectIdOf, objectKey } from '../../../codec/bucket/bucket-layout.ts'
+import { MetastoreError } from '../../../codec/errors.ts'
 import { ROW_TYPE } from '../../../codec/keys.ts'
 import { decodeObject } from '../../../codec/rows.ts'
 import type { ListedObjects } from '../../../shared/bucket/io-tasks.ts'
 import { clock } from '../../../shared/clock.ts'
 import { mapConcurrent } from '../../../shared/map-concurrent.ts'
-import { engineOf, type Metastore } from '../../api/metastore.ts'
+import type { Metastore } from '../../api/metastore.ts'
 import { idSetsOf, objectIdIn } from '../../bootstrap/listed-objects.ts'
 import type { Row, Rows } from '../../bootstrap/stored-rows.ts'
 import type { IoRunner } from '../../threads/io-pool.ts'
@@ -24,6 +25,7 @@ const SAMPLE_MAX = 128
 const SHARDS_MAX = 8
 const POINTS = 8
 const PAGE_OBJECTS = 64
+const GETS_AT_ONCE = 16
 /** Enough to find any millisecond of 30 years. */
 const BISECTIONS_MAX = 40
 /** The clock of the source may have been ahead. */
@@ -67,9 +69,13 @@ export async function firstMissing(
   io: IoRunner,
   ids: readonly string[],
 ): Promise<string | undefined> {
-  const sample = spread([...new Set(ids)].sort(), SAMPLE_MAX)
+  const sample = sampleAmong(ids)
   const sizes = await io.run({ type: 'sizes', keys: sample.map(objectKey) })
   return sample.find((_, i) => sizes[i] === null)
+}
+
+function sampleAmong(ids: readonly string[]): readonly string[] {
+  return spread([...new Set(ids)].sort(), SAMPLE_MAX)
 }
 
 /** At most `count` items at even distances, with the first and the last. */
@@ -120,12 +126,24 @@ export async function warnOfMissingObjects(
   try {
     const shards = spread([...Array(store.shardCount).keys()], SHARDS_MAX)
     const ids = await mapConcurrent(shards, SHARDS_MAX, shard => sampleOf(store, shard))
-    const objectId = await firstMissing(engineOf(store).io, ids.flat())
+    const sample = sampleAmong(ids.flat())
+    const areThere = await mapConcurrent(sample, GETS_AT_ONCE, id => isInBucket(store, id))
+    const objectId = sample.find((_, i) => !areThere[i])
     const remedy = 'If the bucket is a copy, complete its folder object/'
     if (objectId !== undefined) warn(missingText(objectId, 'the restored cluster', remedy))
   } catch (error) {
     const { message } = error as Error
     warn(`could not look for missing objects: ${message}. Run "waymark validate --storage"`)
+  }
+}
+
+async function isInBucket({ objects }: Metastore, objectId: string): Promise<boolean> {
+  try {
+    await objects.get(objectId, { position: 0, sizeBytes: 1 })
+    return true
+  } catch (error) {
+    if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return false
+    throw error
   }
 }
 

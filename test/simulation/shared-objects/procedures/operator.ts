@@ -140,7 +140,7 @@ export class Operator {
 
   /** As `waymark retire`. @returns whether it has retired the cluster */
   async retire(retiring: Deployment, keeper: Deployment, isForced = false): Promise<boolean> {
-    const how = { isForced, isCommand: true, logger: this.#loggerOf(0) }
+    const how = { isForced, isStrict: true, logger: this.#loggerOf(0) }
     const what = `retire ${retiring.clusterId}${isForced ? ' --force' : ''}`
     const error = await keeper.anyOpen.attempt(what, async (_, { io }) => {
       await checkRetirement(io, keeper.file, retiring.file, how)
