@@ -11,6 +11,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   append: ['appends and fetches of brokers without partition leaders, beside PostgreSQL', () => import('./append/suite.ts')],
   leaderless: ["a broker on LeaderlessLog, beside Waymark's own broker", () => import('../broker/bench/leaderless/suite.ts')],
   maintenance: ["the CPU time, requests and dollars of LeaderlessLog's maintain()", () => import('../broker/bench/maintenance/suite.ts')],
+  bytes: ['the CPU time of a MB through LeaderlessLog over TLS, beside bare requests', () => import('../broker/bench/bytes/suite.ts')],
   lookups: ['lookups by offset beside lmdb, with small rows and without huge pages', () => import('./lookups/suite.ts')],
   cluster: ['the CPU time of lookups on three nodes, beside one node and lmdb', () => import('./cluster/suite.ts')],
   network: ['round trips, thin links and silent faults on a kernel network, beside etcd', () => import('./network/suite.ts')],

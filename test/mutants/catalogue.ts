@@ -12,6 +12,7 @@ import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
 import { COMMIT_SHORTCUT_MUTANTS } from './rules/commit-shortcuts.ts'
 import { CONNECTION_MUTANTS } from './rules/connections.ts'
 import { CROWD_MUTANTS } from './rules/crowds.ts'
+import { DATA_PATH_MUTANTS } from './rules/data-path.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DISK_SPACE_MUTANTS } from './rules/disk-space.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
@@ -78,6 +79,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...CONNECTION_MUTANTS,
   ...BUCKET_SAFETY_MUTANTS,
   ...CROWD_MUTANTS,
+  ...DATA_PATH_MUTANTS,
   ...DISK_SPACE_MUTANTS,
   ...SHORT_RUN_MUTANTS,
   ...START_MUTANTS,
