@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TopicPartition } from 'waymark'
-import { type LogKit, newTopic, openKit, sized } from './log-kit.ts'
+import { until } from '../../../test/support/until.ts'
+import { type LogKit, newTopic, oneOfEachShard, openKit, sized } from './log-kit.ts'
 
 const UNMERGED = { levelling: false }
 
@@ -71,4 +72,19 @@ test('any negative retentionBytes is no limit', async () => {
   await assert.rejects(log.maintain([{ topicId: tp.topicId, retentionBytes: -1.5 }]), {
     code: 'INVALID_REQUEST',
   })
+})
+
+test('a shard does not count on others to stay in a sparse object', async () => {
+  await using kit = await openKit({ shards: 3, sharedObjects: true, durability: 'os' })
+  await until(() => kit.store.sharesObjects)
+  await using log = kit.newLog(UNMERGED)
+  const [[own], [, second], [, , third], [removed]] = [1, 2, 3, 4].map(() =>
+    oneOfEachShard(kit.store),
+  )
+  await upload(kit, 1, [own, 600_000])
+  await upload(kit, 70, [own, 100], [second, 100], [third, 100], [removed, 10_000])
+  await kit.store.removeTopics([removed.topicId])
+  for (const tp of [own, second, third, own]) await log.maintain(only(tp))
+  const { objects } = await kit.store.listObjects(0)
+  assert.ok(objects.reduce((sum, one) => sum + one.sizeBytes - 2 * one.usedBytes, 0) <= 0)
 })

@@ -28,7 +28,10 @@ export interface Survey {
   readonly clusterId: string
   readonly atMs: number
   objectCount: number
-  /** A shared object counts in proportion to the shard's part of its live bytes. */
+  /**
+   * A shared object counts in proportion to the shard's part of its live bytes. A sparse one counts
+   * whole, because the other shards may move out, and the sample would hardly notice.
+   */
   storedBytes: number
   liveBytes: number
   /** The bytes of the same objects that any shard uses. */
@@ -46,10 +49,15 @@ export function newSurvey(clusterId: string): Survey {
   return { clusterId, atMs: clock.wallMs(), ...sums, sample: [], growth }
 }
 
+export function isSparse(sizeBytes: number, usedBytes: number): boolean {
+  return sizeBytes > 2 * usedBytes
+}
+
 export function addToSurvey(survey: Survey, object: ListedObject, usedByAll: number): void {
   const { objectId, sizeBytes, usedBytes } = object
   survey.objectCount++
-  survey.storedBytes += sizeBytes * (usedBytes < usedByAll ? usedBytes / usedByAll : 1)
+  const isDivided = usedBytes < usedByAll && !isSparse(sizeBytes, usedByAll)
+  survey.storedBytes += sizeBytes * (isDivided ? usedBytes / usedByAll : 1)
   if (usedBytes === 0 || usedByAll === 0) return
   survey.liveBytes += usedBytes
   survey.allLiveBytes += usedByAll

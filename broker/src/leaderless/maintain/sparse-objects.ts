@@ -1,14 +1,14 @@
 /**
  * Finds the objects that one round of maintain() empties: those that all shards together use less
- * than half. Each shard moves its own extents, and answers for a shared object's size in proportion
- * to its live bytes. So the bucket keeps its bound if each shard does.
+ * than half. Each shard moves its own extents, and answers for at least its share of a shared
+ * object's size (object-survey.ts). So the bucket keeps its bound if each shard does.
  *
  * An old object is emptied for any unused byte, so that deleted records leave the bucket.
  */
 import type { ListedObject, ObjectQuery, ObjectUsage } from 'waymark'
 import { clock } from 'waymark/internal'
 import { writtenBy } from '../../log/upload/uploads.ts'
-import { addToSurvey, newSurvey, type Survey } from './object-survey.ts'
+import { addToSurvey, isSparse, newSurvey, type Survey } from './object-survey.ts'
 import type { Round } from './round.ts'
 
 /** Finding an object's extents reads all of its shard, so that waits for this ratio of waste. */
@@ -102,8 +102,4 @@ export class SparseObjects {
       return []
     }
   }
-}
-
-function isSparse(sizeBytes: number, usedBytes: number): boolean {
-  return sizeBytes > 2 * usedBytes
 }
