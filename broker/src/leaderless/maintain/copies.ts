@@ -10,7 +10,7 @@ import { copyBytes } from 'waymark/internal'
 import { inTurns, type Walk } from '../../base/in-slices.ts'
 import { TURNS } from '../../base/turns.ts'
 import { bridging, type JoinedRange } from '../../log/read/joined-ranges.ts'
-import { adopt, hold, release } from '../../memory/buffer-pool.ts'
+import { adopt, BufferPool, hold, LEASED_BYTES_MIN, release } from '../../memory/buffer-pool.ts'
 import { BATCH_HEADER_BYTES, batchBytesAt, RecordBatch } from '../../protocol/record-batch.ts'
 import { MIB } from '../parts.ts'
 import { assignOffsets, corrupt, sliceOf } from '../stored-batches.ts'
@@ -41,6 +41,11 @@ interface Part {
   isCopied: boolean
 }
 
+/** It keeps up to 96 MiB of spares for the next round, unless the log has little memory. */
+export function newJobBuffers({ isShared }: BufferPool): BufferPool {
+  return new BufferPool(isShared ? 1024 * MIB : 0, { idleMs: 90_000 })
+}
+
 export class JobReader {
   readonly #round: Round
   readonly #rule: Rule
@@ -54,7 +59,7 @@ export class JobReader {
   async read(job: Job, room: Promise<void>): Promise<Copy[]> {
     const parts = await inTurns(partsOf(job))
     const ranges = await inTurns(bridging(parts.flat(), READ_RATIO))
-    const allocated = room.then(() => job.map(run => Buffer.allocUnsafe(bytesOfRun(run))))
+    const allocated = room.then(() => job.map(run => this.#bufferOf(bytesOfRun(run))))
     const gets = new InFlight(GET_BYTES_AT_ONCE)
     for (const range of ranges) {
       const sizeBytes = Math.max(range.sizeBytes, GET_BYTES_AT_ONCE / GETS_AT_ONCE)
@@ -78,8 +83,7 @@ export class JobReader {
     if (cached === undefined) observer.counts.bucketRequests.upkeep++
     else hold(cached)
     if (piece !== undefined) cache.done(piece)
-    const bytes = cached ?? (await cache.readLast(range, closing))
-    if (cached === undefined) adopt(bytes)
+    const bytes = cached ?? (await this.#get(range))
     observer.counts.upkeep[this.#rule].readBytes += range.sizeBytes
     const buffers = await allocated
     for (const part of range.parts) {
@@ -95,6 +99,27 @@ export class JobReader {
     release(bytes)
   }
 
+  #bufferOf(sizeBytes: number): Buffer {
+    if (this.#isLeased(sizeBytes)) return this.#round.parts.jobBuffers.lease(sizeBytes)
+    const buffer = Buffer.allocUnsafe(sizeBytes)
+    adopt(buffer)
+    return buffer
+  }
+
+  /** The caller holds the result. After a failure the store may still write, so it stays held. */
+  async #get(range: JoinedRange<Part>): Promise<Buffer> {
+    const { cache, closing, jobBuffers } = this.#round.parts
+    const into = this.#isLeased(range.sizeBytes) ? jobBuffers.lease(range.sizeBytes) : undefined
+    const bytes = await cache.readLast(range, closing, into)
+    adopt(bytes)
+    return bytes
+  }
+
+  /** Only shared memory saves a copy on its way to and from the I/O threads. */
+  #isLeased(sizeBytes: number): boolean {
+    return this.#round.parts.jobBuffers.isShared && sizeBytes >= LEASED_BYTES_MIN
+  }
+
   #onUnread(parts: readonly Part[], error: unknown, isOutage: boolean): void {
     for (const { log, extent } of parts) {
       log.unread ??= new Set()
@@ -106,7 +131,6 @@ export class JobReader {
 
   #copiesIn(buffer: Buffer, parts: readonly Part[]): Copy[] {
     const copies: Copy[] = []
-    adopt(buffer)
     for (const some of splitUnless(parts, (next, [first]) => next.isCopied === first.isCopied)) {
       const [{ log, at, isCopied }] = some
       const isLeftAlone = some.length === 1 && parts.length > 1 && this.#rule !== 'repack'

@@ -7,11 +7,12 @@
  *  2. An offset's records never change, so two nodes need no fence. If their rewrites do not line
  *     up, the store rejects the later one.
  *  3. Records take at most MEMORY_BYTES, or a large job's bytes and two objects, unless a single
- *     extent exceeds an object. An upload counts twice, because the store copies it.
+ *     extent exceeds an object. An upload counts twice, because the store copies it. A leased
+ *     buffer is a sixteenth larger at most.
  *  4. A job may have several shards, but a new object has one. A shard fails only its own logs.
  */
 import type { NewExtent } from 'waymark'
-import { Slots } from 'waymark/internal'
+import { Slots, unlessAborted } from 'waymark/internal'
 import { inParts } from '../../base/write-room.ts'
 import { release } from '../../memory/buffer-pool.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
@@ -122,7 +123,8 @@ export class Rewriter {
     const objectId = await store.newObjectId(extents[0].topicPartition, { signal })
     const pieces = copies.map(({ bytes }) => bytes)
     observer.counts.bucketRequests.upkeep++
-    await store.objects.put(objectId, pieces, { priority: 'upkeep', ...writing })
+    const options = { priority: 'upkeep', lend: true, awaitRunning: true, ...writing } as const
+    await unlessAborted(store.objects.put(objectId, pieces, options), signal)
     observer.counts.upkeep[this.#rule].writtenBytes += sizeBytes
     const objects = [{ objectId, footerPosition: sizeBytes, sizeBytes, extents }]
     // Only log compaction raises an epoch.

@@ -8,7 +8,7 @@
  *     retries when its turn comes, and the last one would fail after many minutes.
  */
 import type { ByteRange, Priority, ReadReplica } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, unlessAborted } from 'waymark/internal'
 import {
   adopt,
   type BufferPool,
@@ -69,13 +69,22 @@ export class PieceGets {
     for (const piece of this.#pending) this.cancel(piece, reason)
   }
 
-  /** Reads a range that is not kept, in the places of upkeep. */
-  async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
+  /**
+   * Reads a range that is not kept, in the places of upkeep.
+   * @param into has the range's size. After an abort, the store may still write to it
+   */
+  async readLast(range: ObjectRange, signal: AbortSignal, into?: Buffer): Promise<Buffer> {
     const { objectId, position, sizeBytes } = range
-    const options = { signal, overload: 'wait', priority: 'upkeep' } as const
-    const bytes = await this.queue.runLast(sizeBytes, () =>
-      this.#store.objects.get(objectId, { position, sizeBytes }, options),
-    )
+    const options = { overload: 'wait', priority: 'upkeep' } as const
+    const bytes = await this.queue.runLast(sizeBytes, () => {
+      const { objects } = this.#store
+      if (into === undefined)
+        return objects.get(objectId, { position, sizeBytes }, { signal, ...options })
+      signal.throwIfAborted()
+      // With a signal, the store could not fill the buffer directly.
+      const filling = objects.get(objectId, { position, sizeBytes }, { into, ...options })
+      return unlessAborted(filling, signal)
+    })
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
