@@ -10,6 +10,7 @@ import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { readShutdown } from '../../../src/main/bootstrap/shutdown-notes.ts'
 import { withIoPool } from '../../../src/main/threads/io-pool.ts'
+import { Warnings } from '../../releases/warnings.ts'
 import { TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { keysOf, put } from '../short-runs.ts'
@@ -52,10 +53,13 @@ test('the survivor warns if the bucket refuses, and uploads after a restart', as
   const site = await written(t)
   const failing = site.runs.bucket.fail(TAIL_PUTS)
   await loseQuorum(site)
+  // The site's own list leaves this warning out, because a busy machine can cause it too.
+  const warned = t.mock.method(Warnings.prototype, 'warn').mock
   await site.stop([3])
   const { clusterId, closeReport } = site.cluster.node(3)
   assert.equal(closeReport?.unshipped[0].committedSequence, 2)
-  assert.ok(site.warnings.includes('the bucket may lack the newest writes: keep dataDir'))
+  const messages = warned.calls.map(call => call.arguments[1])
+  assert.ok(messages.includes('the bucket may lack the newest writes: keep dataDir'))
   failing.end()
   await site.open([3])
   await site.stop([3])
