@@ -160,6 +160,8 @@ test('every public call is counted', async () => {
     'waitForSequence',
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
     ...['records.put', 'records.delete', 'route', 'isSharedObject'],
+    // As those of a scan, its pages count as records.page.
+    'records.visit',
     // Only waymark/level calls it, whose store has no metrics.
     'records.pageInMemory',
   ])
