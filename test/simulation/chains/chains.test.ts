@@ -54,7 +54,7 @@ test('followers whose logs fill their disks free them', () =>
 test('a node whose cache fills its disk drops tables', () =>
   expectRecovery(
     { ...PLAIN, ...MANY_TABLES, shards: 1, smallDisks: 'all', episodes: ['fullDisks'] },
-    { failedBefore: [1] },
+    { failedBefore: [1, 4, 6] },
   ))
 
 test('a node whose log fills its disk frees it, although idle shards have old entries', () =>
