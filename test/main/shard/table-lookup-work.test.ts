@@ -12,6 +12,7 @@ import { BlockCursor } from '../../../src/codec/table/block-cursor.ts'
 import { BloomFilter } from '../../../src/codec/table/bloom-filter.ts'
 import { TableIndex } from '../../../src/codec/table/table-index.ts'
 import { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
+import { FIRST_STOP } from '../../../src/shared/view/extent-trail.ts'
 import { TableSearch } from '../../../src/shared/view/table-search.ts'
 import { Random } from '../../support/random.ts'
 import { PACKED, PLAIN } from '../../support/rows/tables.ts'
@@ -199,7 +200,7 @@ test('what a trail has learned outlives a flush, and its size goes by the tables
   shard.install(tables.slice(0, 1))
   for (const { place } of logs) {
     findOne({ shard, place, offset: 0 })
-    assert.ok(place.trail.length < 18, `${place.trail.length} numbers for one table`)
+    assert.ok(place.trail.length <= FIRST_STOP + 13, `${place.trail.length} numbers for one table`)
   }
 })
 
