@@ -15,6 +15,11 @@ const SECOND_US = 1e6
 /** Between points that are closer in rate or in CPU time, the slope would be mostly noise. */
 const RATE_GROWTH_MIN = 1.5
 const TIME_GROWTH_MIN = 1.1
+/**
+ * With more uploads in flight, as on a busy machine or a slow disk, the objects of one node share
+ * their requests. Those of separate brokers cannot, so the slope would be too flat.
+ */
+const UPLOADS_IN_FLIGHT_MAX = 0.5
 
 export interface Capacity {
   /** With so many brokers, the busiest thread of any member would be saturated. */
@@ -46,6 +51,8 @@ export interface MemberUse {
 export interface Point<Member = MemberUse> {
   readonly members: readonly Member[]
   readonly appendsPerSecond: number
+  /** The appends that one stateless node usually has in flight. */
+  readonly inFlight: number
 }
 
 /** The CPU time in a second is `fixedUs`, and `usPerObject` for each object. */
@@ -56,8 +63,8 @@ interface Line {
 
 /**
  * @param objectsPerUpload 1 with shared objects, and otherwise the number of shards
- * @param raised the same members at a higher rate. Without it, or if it hardly differs, all CPU
- *   time counts as that of the objects
+ * @param raised the same members at a higher rate. Without it, or if it gives no clear slope, all
+ *   CPU time counts as that of the objects
  * @returns null if no append has ended
  */
 export function capacityOf(
@@ -68,7 +75,8 @@ export function capacityOf(
 ): Capacity | null {
   if (appendsPerSecond === 0) return null
   const low = { members, appendsPerSecond }
-  const high = raised && isClearlyAbove(raised, low) ? raised : undefined
+  const isLikeFleet = raised && raised.inFlight <= UPLOADS_IN_FLIGHT_MAX * objectsPerUpload
+  const high = isLikeFleet && isClearlyAbove(raised, low) ? raised : undefined
   const linesOf = (usOf: (member: MemberUse) => number): Line[] =>
     members.map((member, i) => {
       if (high === undefined) return { fixedUs: 0, usPerObject: usOf(member) / appendsPerSecond }
@@ -100,14 +108,14 @@ export function capacityOf(
   }
 }
 
-function isClearlyAbove(high: Point, low: Point): boolean {
+function isClearlyAbove(high: Point, low: Omit<Point, 'inFlight'>): boolean {
   return (
     high.appendsPerSecond >= RATE_GROWTH_MIN * low.appendsPerSecond &&
     mainUsOf(high) > TIME_GROWTH_MIN * mainUsOf(low)
   )
 }
 
-function mainUsOf({ members }: Point): number {
+function mainUsOf({ members }: Pick<Point, 'members'>): number {
   return sum(members.map(({ cpu }) => cpu.main))
 }
 

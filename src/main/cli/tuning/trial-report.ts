@@ -14,8 +14,8 @@ const SHORT =
   'The trial did not fill its memtables. So its memory is estimated, and its rate has the cost ' +
   'of flushes but not of all compactions: raise --time.'
 const NO_SLOPE =
-  'A higher rate gave no clear slope, so heartbeats count as the time of objects: raise --time, ' +
-  'or use an idle machine with more cores.'
+  'A higher rate gave no clear slope, so heartbeats count as the time of objects. A slope needs ' +
+  'idle cores, a fast disk and a long enough --time.'
 const LATE_FACTOR = 2
 /** Above this multiple of a real broker's rate, its objects begin to share requests and fetches. */
 const RUSHED_FACTOR = 2

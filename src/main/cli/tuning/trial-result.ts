@@ -163,10 +163,12 @@ export function resultOf(
 
 function pointOf(nodes: readonly NodeResult[]): Point<NodeResult> {
   const calls = nodes.flatMap(node => node.loads).flatMap(load => load.calls)
-  return {
-    members: nodes.filter(node => !node.figures.isStateless),
-    appendsPerSecond: sum(calls.filter(one => one.kind === 'append').map(one => one.perSecond)),
-  }
+  const appends = calls.filter(one => one.kind === 'append')
+  const members = nodes.filter(node => !node.figures.isStateless)
+  const appendsPerSecond = sum(appends.map(one => one.perSecond))
+  const { p50Ms } = percentilesOf(appends.map(one => one.latencies))
+  const perNode = appendsPerSecond / (nodes.length - members.length || 1)
+  return { members, appendsPerSecond, inFlight: (perNode * p50Ms) / 1000 }
 }
 
 function meanObjectOf(loads: readonly LoadResult[]): TrialResult['object'] {

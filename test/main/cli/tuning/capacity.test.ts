@@ -11,7 +11,7 @@ function pointAt(appendsPerSecond: number, mainUs: number[], workerUs = 500): Po
     const [main, workers] = [40_000 + us * appendsPerSecond, workerUs * appendsPerSecond]
     return { cpu: { all: main + workers, main, workers }, figures: { workersBusy: [0.1] } }
   })
-  return { members, appendsPerSecond }
+  return { members, appendsPerSecond, inFlight: 0.1 }
 }
 
 function estimate(low: Point, high?: Point, objectsPerUpload = 1) {
@@ -40,6 +40,13 @@ test('a worker can limit the fleet although the main thread is busier in the tri
 
 test('a member whose time does not grow sets no limit', () => {
   assert.equal(estimate(pointAt(16, [1000, 0]), pointAt(64, [1000, -10])).brokers, 240)
+})
+
+test('there is no slope if the objects of one node have shared their requests', () => {
+  const [low, high] = [pointAt(16, [1000]), { ...pointAt(64, [500]), inFlight: 2 }]
+  assert.deepEqual(estimate(low, high), estimate(low))
+  // Without shared objects, those in flight go to different shards.
+  assert.ok(estimate(low, high, 8).slope)
 })
 
 test('points that hardly differ give no slope, and the text says so', () => {
