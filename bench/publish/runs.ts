@@ -1,7 +1,7 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
   append: 'append --only append,fetch,leaderless,costs',
-  fleet: 'append --only setups,members --rounds 3 --round-ms 5000',
+  fleet: 'append --only setups,members --rounds 3 --round-ms 3000',
   leaderless: 'leaderless',
   scale:
     'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +

@@ -1,7 +1,7 @@
 /** The store's figures in the manual. */
 import { countText } from '../../src/main/base/units.ts'
 import { POSTGRES } from '../append/postgres.ts'
-import { SETUP_CALLS, SETUPS } from '../append/setups.ts'
+import { PEER_SETUPS, SETUP_CALLS, SETUPS } from '../append/setups.ts'
 import { WAYMARK } from '../harness/measure.ts'
 import { LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
@@ -60,10 +60,10 @@ function headlines(results: AllResults): string {
   const { fleet, scale, sustained } = results
   const besidePostgres = (name: string, call: string): string[][] => {
     const own = (setup: string): Kept => fleet.of('setups', `${call}, ${setup}`)
-    const peer = fleet.of('setups', `${call}, *`, POSTGRES)
+    const peer = (setup: string): Kept => fleet.of('setups', `${call}, ${setup}`, POSTGRES)
     return [
-      headline(name, own(SETUPS.single), peer),
-      headline('the same from a stateless node', own(SETUPS.stateless), peer),
+      headline(name, own(SETUPS.single), peer(PEER_SETUPS.single)),
+      headline('the same on three members', own(SETUPS.threeShards), peer(PEER_SETUPS.replicated)),
     ]
   }
   const lookup = (name: string, millions: number): string[] =>
