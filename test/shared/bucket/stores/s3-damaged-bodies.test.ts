@@ -1,6 +1,7 @@
 /**
  * Goal: no real server stores a body that was damaged behind TLS, whether or not it knows CRC32.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
