@@ -5,22 +5,21 @@
  * @slow
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { lossesOf } from './surface/losses.ts'
-import { RECORDS, Release } from './surface/release.ts'
+import { readRecords } from './surface/records.ts'
+import { Release } from './surface/release.ts'
 import { surfaceOf } from './surface/surface.ts'
 import { typeLines } from './surface/types.ts'
 
 const release = new Release()
 const present = await surfaceOf(release)
-const versions = readdirSync(RECORDS).flatMap(name => /^(.+)\.txt$/.exec(name)?.[1] ?? [])
-const recordOf = (version: string): string[] =>
-  readFileSync(join(RECORDS, `${version}.txt`), 'utf8')
-    .trimEnd()
-    .split('\n')
+const records = readRecords()
+const versions = [...records.keys()]
+const recordOf = (version: string): string[] => records.get(version) ?? assert.fail(version)
 
 for (const version of versions) {
   test(`nothing that ${version} offered is gone`, () => {

@@ -4,8 +4,6 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
 const ROOT = join(import.meta.dirname, '../../../..')
-/** The recorded surfaces: one file for each version. */
-export const RECORDS: string = join(ROOT, 'test/releases/surface')
 
 interface Manifest {
   readonly name: string
