@@ -1,12 +1,11 @@
 /** The fields that a release's record has for a broker's config, and configs that set one. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { RECORDS } from './release.ts'
+import assert from 'node:assert/strict'
+import { readRecords } from './records.ts'
 
 /** Without the sections. As in the record, `0` stands for a list's element or a topic's name. */
 export function brokerFields(version: string): string[] {
-  const record = readFileSync(join(RECORDS, `${version}.txt`), 'utf8')
-  const all = [...record.matchAll(/^config waymark-broker (\S+)$/gm)].map(([, field]) => field)
+  const record = readRecords().get(version) ?? assert.fail(`${version} has no record`)
+  const all = record.flatMap(line => /^config waymark-broker (\S+)$/.exec(line)?.[1] ?? [])
   return all.filter(field => !all.some(other => other.startsWith(`${field}.`)))
 }
 
