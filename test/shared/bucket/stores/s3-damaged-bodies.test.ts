@@ -1,5 +1,5 @@
 /**
- * Goal: no real server stores a body that was damaged behind TLS, whether or not it knows CRC32.
+ * Goal: a real server that gets unsigned bodies stores none that was damaged behind TLS.
  * @slow
  * @release
  */
@@ -13,7 +13,7 @@ import { startTlsGateway } from '../../../s3/tls-gateway.ts'
 
 const TIMEOUTS = { requestMs: 120_000, connectMs: 120_000 }
 
-for (const name of ['minio', 'ceph', 'seaweedfs'] as const) {
+for (const name of ['minio', 'ceph'] as const) {
   test(`${name} stores no damaged body or part`, { skip: without(name) }, async t => {
     await using server = await startServer(name)
     await using gateway = await startTlsGateway(server.endpoint)
@@ -32,6 +32,19 @@ for (const name of ['minio', 'ceph', 'seaweedfs'] as const) {
     assert.ok(body.equals((await store.get('parts')) as Uint8Array))
     t.diagnostic(gateway.puts.join(' '))
     assert.equal(gateway.puts.length, 6, 'the damaged part was sent again')
-    if (name === 'minio') assert.deepEqual(gateway.puts.slice(1), Array(5).fill('unsigned'))
+    assert.deepEqual(gateway.puts.slice(1), Array(5).fill('unsigned'))
   })
 }
+
+test('SeaweedFS, which verifies no checksum, gets no unsigned body', {
+  skip: without('seaweedfs'),
+}, async t => {
+  await using server = await startServer('seaweedfs')
+  await using gateway = await startTlsGateway(server.endpoint)
+  const location = freshLocation()
+  const options = { ...location.options, ...gateway.options }
+  const store = new S3ObjectStore({ ...location, options }, TIMEOUTS)
+  t.after(() => store.close())
+  for (const key of ['first', 'second']) await store.put(key, randomBytes(100_000))
+  assert.deepEqual(gateway.puts, ['signed', 'signed'])
+})
