@@ -19,7 +19,7 @@ const SHARDS_AT_ONCE = 16
  */
 export type Relation = 'split' | 'load' | 'restore' | 'rollback' | 'source' | 'cousin'
 
-/** Of one shard of the other cluster. */
+/** The point at which one shard of the other cluster has parted from the keeper. */
 export interface Fork {
   /** The last write that both have got. Undefined if the bucket no longer says so. */
   readonly sequence: number | undefined

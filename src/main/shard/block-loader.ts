@@ -30,7 +30,7 @@ const PAUSE_MS = 10_000
 
 export interface BlockLoad {
   readonly descriptor: number
-  /** Of a block, or of a WHOLE_PACK. */
+  /** The position of a block, or of a pack that is wanted as WHOLE_PACK. */
   readonly place: BlockPlace | PackQuery
   /**
    * Must not throw.

@@ -24,7 +24,7 @@ const DAMAGED_MS = 3_600_000
 /** Beyond so many objects, one may count twice. */
 const NEW_IDS_MAX = 100_000
 
-/** What was appended to a shard since the last round. */
+/** The appends to a shard since the last round. */
 export interface Appended extends Growth {
   /** The shard's own part of these objects. */
   ownBytes: number

@@ -46,7 +46,7 @@ type Upload = Promise<Uploaded | KafkaError>
 export class Uploader {
   readonly backlog: UploadBacklog
   readonly uploads: OpenUploads
-  /** What the buffers of the uploads have besides their batches. */
+  /** The bytes of the uploads' buffers beyond their batches. */
   slackBytes = 0
   readonly #interval: UploadInterval
   readonly #parts: LogParts<WritableStore>

@@ -70,7 +70,7 @@ export class ExtentLoader {
   /** Begins the GETs of extents that will soon be wanted, while consumers leave room. */
   *readingAhead(wanted: Iterable<Wanted>): Walk {
     const missing = yield* filtering(wanted, one => {
-      // What nobody has asked for yet is no demand for its object.
+      // An extent that no consumer has asked for is no demand for its object.
       one.worthBytes ??= 0
       one.piece = this.cache.find(one.extent, 0)
       return one.piece === undefined

@@ -53,7 +53,7 @@ interface Place {
   readonly partition: string
   readonly madeAt: number
   readonly askedAt: number
-  /** That of its first batch. */
+  /** The size of its first batch. */
   readonly sizeBytes: number
   /** Its producer's other bytes when it was made. Later ones do not delay it. */
   readonly aheadBytes: number
