@@ -1,13 +1,12 @@
 /** One broker of the example. cluster.ts runs a bundle of this file beside the installed package. */
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { getHeapSpaceStatistics } from 'node:v8'
 import { Metastore, type MetastoreOptions, serveStatusPage } from 'waymark'
 import { LeaderlessLog } from 'waymark/leaderless'
 import { createBroker } from '../../../../examples/leaderless/broker.ts'
 import type { Address } from '../../../../examples/leaderless/messages.ts'
 import { Topics } from '../../../../examples/leaderless/topics.ts'
-import { BATCH_BYTES, ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
+import { BATCH_BYTES, EXTRA_TOPICS, ORDERS, PARTITIONS, STEP_MS, TOPICS } from './plan.ts'
 
 /** The parent stands for a control plane, and sends this after each change. */
 export interface Control {
@@ -23,6 +22,7 @@ export interface Report {
    * V8 shrinks it in an outage, and then grows it by 130 MB over minutes on Node 24.
    */
   readonly residentBytes: number
+  readonly cpuSeconds: number
 }
 
 export interface Setup {
@@ -56,12 +56,14 @@ setInterval(sendReport, 1000)
 // Logs the heap and the buffers, so that a failed trend shows which of them has grown.
 setInterval(() => console.error('memory', JSON.stringify(process.memoryUsage())), STEP_MS / 6)
 
-const maintained = [...Object.keys(TOPICS), ORDERS].map(name => {
-  return { topicId: topics.idOf(name), ...TOPICS[name]?.limits }
-})
-while (!store.isStateless) {
-  await sleep(STEP_MS / 3)
-  if (!control.maintains) continue
+const maintained = Object.entries({ ...TOPICS, ...EXTRA_TOPICS, [ORDERS]: { limits: {} } }).map(
+  ([name, { limits }]) => ({ topicId: topics.idOf(name), ...limits }),
+)
+// As the guide advises, a round does not wait for the previous one.
+if (!store.isStateless) setInterval(maintain, STEP_MS / 3)
+
+async function maintain(): Promise<void> {
+  if (!control.maintains) return
   const begunAt = Date.now()
   const { errors, ...report } = await log.maintain(maintained)
   print({ ...report, err: errors[0] }, `a round took ${Date.now() - begunAt} ms`)
@@ -69,8 +71,10 @@ while (!store.isStateless) {
 
 function sendReport(): void {
   const young = getHeapSpaceStatistics().find(space => space.space_name === 'new_space')
+  const { user, system } = process.cpuUsage()
   process.send?.({
     packageUrl: import.meta.resolve('waymark/leaderless'),
     residentBytes: process.memoryUsage.rss() - (young?.physical_space_size ?? 0),
+    cpuSeconds: (user + system) / 1e6,
   } satisfies Report)
 }

@@ -51,6 +51,11 @@ export class Cluster {
     return BROKERS.map(id => `${HOST}:${this.#addressOf(id, 'kafka').port}`).join()
   }
 
+  /** The CPU time of the brokers' present processes. The servers and clients take the rest. */
+  get cpuSeconds(): number {
+    return [...this.#reports.values()].reduce((sum, report) => sum + report.cpuSeconds, 0)
+  }
+
   async open(): Promise<void> {
     await installPackages(this.#directory)
     await build({

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { pythonCommand } from '../../clients/programs.ts'
 import { BROKERS } from './cluster.ts'
-import { BATCH_BYTES, TOPICS, VALUE_BYTES } from './plan.ts'
+import { BATCH_BYTES, BYTES_A_SECOND, type Topics, VALUE_BYTES } from './plan.ts'
 import type { Processes } from './processes.ts'
 
 const COMMAND = pythonCommand('/usr/bin/python3', '../leaderless/soak/load.py')
@@ -41,11 +41,22 @@ export class Load {
   readonly producer: Client
   readonly #processes: Processes
   readonly #servers: string
+  readonly #topics: Topics
 
-  constructor(processes: Processes, servers: string) {
+  constructor(processes: Processes, servers: string, topics: Topics) {
     this.#processes = processes
     this.#servers = servers
+    this.#topics = topics
     this.producer = this.start('produce', ...BROKERS)
+  }
+
+  get acknowledgedBytes(): number {
+    return totalOf(this.producer.nextOffsets) * VALUE_BYTES
+  }
+
+  /** The time in which the records that are due, but not acknowledged, have come up. */
+  get secondsBehind(): number {
+    return (Date.now() - this.startMs) / 1000 - this.acknowledgedBytes / BYTES_A_SECOND
   }
 
   /** Consumers begin at the logs' starts. A replay ends when it has reached each log's end. */
@@ -55,7 +66,7 @@ export class Load {
       servers: this.#servers,
       brokers,
       startMs,
-      topics: TOPICS,
+      topics: this.#topics,
       valueBytes: VALUE_BYTES,
       batchBytes: BATCH_BYTES,
     }
@@ -80,7 +91,7 @@ export class Load {
   }
 
   #isExpired({ topic, partition, to }: Gap): boolean {
-    const { rates, limits } = TOPICS[topic]
+    const { rates, limits } = this.#topics[topic]
     const { retentionMs = Infinity, retentionBytes = Infinity } = limits
     const elapsedMs = Date.now() - this.startMs
     const ageMs = elapsedMs - Math.floor((1000 * (to - 1)) / rates[partition])

@@ -4,7 +4,6 @@ import { megabytes, type Sample, sampleText, type Trend, trendsOf } from '../../
 import type { Bucket } from './bucket.ts'
 import { BROKERS, type BrokerState, type Cluster } from './cluster.ts'
 import { type Load, totalOf } from './load.ts'
-import { BYTES_A_SECOND, VALUE_BYTES } from './plan.ts'
 import type { Processes } from './processes.ts'
 
 const INTERVAL_MS = 10_000
@@ -37,10 +36,11 @@ export class Monitor {
   async run(processes: Processes, bucket: Bucket): Promise<never> {
     for (; ; await processes.sleep(INTERVAL_MS)) {
       this.samples.push(await this.#take(bucket))
-      const { seconds, batches, backlogSeconds, states } = this.last
+      const { backlogSeconds, states } = this.last
       const details = [
         sampleText(this.last).replace('batches', 'records'),
-        `producers ${(seconds - (batches * VALUE_BYTES) / BYTES_A_SECOND).toFixed()} s behind`,
+        `of which brokers ${this.#cluster.cpuSeconds.toFixed()} s`,
+        `producers ${this.#load.secondsBehind.toFixed()} s behind`,
         `backlog ${backlogSeconds.toFixed()} s`,
         `${bucket.proxy.requests.splice(0).length} requests`,
         `brokers ${states.map(state => megabytes(state?.residentBytes ?? 0)).join(' ')}`,
@@ -81,7 +81,7 @@ export class Monitor {
   }
 }
 
-function busySeconds(): number {
+export function busySeconds(): number {
   return sum(cpus(), ({ times }) => times.user + times.nice + times.sys) / 1000
 }
 

@@ -12,13 +12,15 @@ export const VALUE_BYTES = 2000
 export const BATCH_BYTES: number = 4 * 1024 * 1024
 export const FULL_MINUTES = 20
 export const MINUTES: number = setting('WAYMARK_SOAK_MINUTES', FULL_MINUTES)
-/** Two Xeon cores of 2 GHz carry 15 MB/s. At 12, requests time out once maintenance resumes. */
+/** Two Xeon cores of 2 GHz carry about 15 MB/s, so that twice the default overloads them. */
 export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 8)
 /** A minute of the full run. A shorter run shrinks its schedule and its retention alike. */
 export const STEP_MS: number = (60_000 * MINUTES) / FULL_MINUTES
 
+export type Topics = Readonly<Record<string, Topic>>
+
 /** The topics share objects, so those that keep their records leave the objects sparse. */
-export const TOPICS: Readonly<Record<string, Topic>> = {
+export const TOPICS: Topics = {
   brief: { rates: ratesOf(0.75), limits: { retentionMs: Math.round(1.5 * STEP_MS) } },
   longer: { rates: ratesOf(0.045), limits: { retentionMs: Math.round(5 * STEP_MS) } },
   sized: {
@@ -27,6 +29,11 @@ export const TOPICS: Readonly<Record<string, Topic>> = {
   },
   kept: { rates: ratesOf(0.005), limits: {} },
 }
+/** The overload writes these beside the others, which doubles the rate. */
+export const EXTRA_TOPICS: Topics = Object.fromEntries(
+  Object.entries(TOPICS).map(([name, topic]) => [`extra-${name}`, topic]),
+)
+export const OVERLOAD_STEPS = 5
 /** kafkajs writes this topic, which keeps all its records. */
 export const ORDERS = 'orders'
 

@@ -1,8 +1,10 @@
 /**
  * Goal: with all parts together, each acknowledged record within its retention is there once. The
- * backlog's metric rises and returns, and memory and the bucket's bytes level off.
+ * backlog's metric rises and returns, and memory and the bucket's bytes level off. An overload
+ * ends neither the progress nor a leader's term.
  * Method: four brokers run the installed package on MinIO for 20 minutes, under real clients. The
- * faults come in the first half, so that the second half shows the trends.
+ * faults come in the first half, so that the second half shows the trends. Five minutes at twice
+ * the rate follow (overload.ts).
  *
  *   test/s3/install.sh minio && npm run test:one -- broker/test/leaderless/soak
  *
@@ -35,7 +37,8 @@ import { BROKERS, Cluster, MEMBERS, STATELESS } from './cluster.ts'
 import { type Client, Load, totalOf } from './load.ts'
 import { Monitor } from './monitor.ts'
 import { sendOrders } from './orders.ts'
-import { BYTES_A_SECOND, FULL_MINUTES, MINUTES, STEP_MS, VALUE_BYTES } from './plan.ts'
+import { overload } from './overload.ts'
+import { BYTES_A_SECOND, FULL_MINUTES, MINUTES, STEP_MS, TOPICS, VALUE_BYTES } from './plan.ts'
 import { Processes } from './processes.ts'
 
 const LOG = join(projectRoot, '.build/leaderless-soak.log')
@@ -67,7 +70,7 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   await cluster.open()
   await using driver = new Driver(KAFKAJS)
   using orders = await sendOrders(driver, cluster.servers)
-  const load = new Load(processes, cluster.servers)
+  const load = new Load(processes, cluster.servers, TOPICS)
   const follower = load.start('follow', STATELESS)
   const monitor = new Monitor(cluster, load)
   monitor.run(processes, bucket).catch(error => processes.fail(error))
@@ -98,6 +101,8 @@ test('leaderless brokers keep each record through all faults, and level off', { 
     assert.ok(state?.metrics.sum('received_records_total'), `broker ${BROKERS[i]} got no records`)
   }
 
+  await overload(processes, cluster, load, line => t.diagnostic(line))
+  await awaitNoBacklog(soak)
   t.diagnostic(await verifyRecords(soak, follower))
   t.diagnostic(`kcat has read all ${await orders.verify()} records of kafkajs`)
   await processes.until('the bucket has at most twice the live bytes', () => {
