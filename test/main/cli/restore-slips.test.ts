@@ -197,7 +197,6 @@ test("the commands name missing objects, and a split's source that was killed", 
       `waymark dump --cluster ${clusterId} -c ${name}.json | waymark load - --split 2 -c ${name}.json`,
     )
     await asOf0_10(shell.path('bucket/shard'))
-    // This is the check of docs/run/upgrade.md.
     const { code, out, err } = await shell.run(
       `waymark retire ${clusterId} --dry-run -c ${name}.json`,
     )
