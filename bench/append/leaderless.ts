@@ -12,9 +12,9 @@ import { BenchCluster } from '../store/cluster/bench-cluster.ts'
 import { roundOf } from '../store/cluster/timed-load.ts'
 import { Group } from './writers.ts'
 
-export const LEAST_SHARE = "the slowest node's share"
-export const SHARED = 'append to the same partitions'
-export const APART = 'addObjects to separate partitions'
+const LEAST_SHARE = "the slowest node's share"
+const SHARED = 'append to the same partitions'
+const APART = 'addObjects to separate partitions'
 const CALLERS_A_NODE = 4
 /** V8 needs thousands of commits on each node to optimize their code. */
 const WARM_UP_ROUNDS = 5

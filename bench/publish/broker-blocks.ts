@@ -2,7 +2,6 @@
 import { AS_IT_COMES, KAFKA } from '../../broker/bench/brokers/subjects.ts'
 import { CPU_MS, WIRE_BYTES } from '../../broker/bench/size/follow.ts'
 import { BURST_MS, ELECTIONS, FAILED, STALL_MS } from '../../broker/bench/size/storm.ts'
-import * as trickle from '../../broker/bench/size/trickle.ts'
 import { type Blocks, command, latenciesOf, msOf, rough, table } from './markdown.ts'
 import { rateRatio } from './ratios.ts'
 import { detailOf, type Kept } from './results.ts'
@@ -56,27 +55,6 @@ export const BROKER_BLOCKS: Blocks = {
       ['with', 'without'].flatMap(session => PARTITIONS.map(count => row(count, session))),
     )
     return `${command(quiet)}\n\n${costs}`
-  },
-
-  upkeep({ upkeep }) {
-    const row = (name: string, workload: string, detail: string): string[] => [
-      name,
-      ...PARTITIONS.map(count =>
-        rough(detailOf(upkeep.of(workload, `${count} partitions`), detail)),
-      ),
-    ]
-    const costs = table(
-      ['partitions', ...PARTITIONS],
-      [
-        row('GETs to merge a batch', 'merge', trickle.MERGE_GETS),
-        row('bytes that levelling reads for a produced byte', 'merge', trickle.READ_BYTES),
-        row('dollars a month', 'merge', trickle.DOLLARS),
-        row('GETs to compact a partition', 'compact', trickle.COMPACT_GETS),
-        row('PUTs to compact a partition', 'compact', trickle.COMPACT_PUTS),
-        row('dollars a month, if all topics are compacted', 'compact', trickle.DOLLARS),
-      ],
-    )
-    return `${command(upkeep)}\n\n${costs}`
   },
 
   storm({ storm }) {

@@ -1,5 +1,6 @@
-/** The figures of the suite `leaderless`. */
+/** The figures of the suites `leaderless` and `maintenance`. */
 import { GETS, LEADERLESS, OWN, PUTS, SHAPES } from '../../broker/bench/leaderless/names.ts'
+import { MAINTENANCE_COSTS } from '../../broker/bench/maintenance/costs.ts'
 import { type Blocks, command, rough, table } from './markdown.ts'
 import { cpuRatio } from './ratios.ts'
 import { cpuUs, detailOf, type Kept } from './results.ts'
@@ -25,5 +26,16 @@ export const LEADERLESS_BLOCKS: Blocks = {
     )
     const head = [`\`${LEADERLESS}\` / ${OWN}`, 'MB/s', 'ms of CPU time for a MB', 'CPU ratio']
     return [command(leaderless), table([...head, PUTS, GETS], rows)].join('\n\n')
+  },
+
+  maintenance({ maintenance }) {
+    const names = Object.values(MAINTENANCE_COSTS)
+    const rows = maintenance
+      .casesOf('merge')
+      .map(figure => [
+        figure.variant.replace(/^\w+, /, '').replace(/\d+(?= partitions)/, count => rough(+count)),
+        ...names.map(name => rough(detailOf(figure, name))),
+      ])
+    return `${command(maintenance)}\n\n${table(['load', ...names], rows)}`
   },
 }

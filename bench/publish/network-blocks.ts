@@ -26,7 +26,6 @@ export const NETWORK_BLOCKS: Blocks = {
     )
     // biome-ignore format: a table
     const faults = table(['condition', 'figure', 'Waymark', 'etcd'], [
-      ['320 ms between the members', 'round trips of a read on the leader', ...both('far-reads', 'read, leader')],
       ['a member lacks 2.4 MB', 'sent by the leader', ...both('catch-up', 'MB sent', 'MB')],
       ['2.4 MB at once on 10 Mbit/s', 'elections', ...both('burst', 'elections')],
       ['one of two name servers is dead', "from a member's restart to its first write", ...both('name-server', 'seconds', 's')],
@@ -34,9 +33,6 @@ export const NETWORK_BLOCKS: Blocks = {
       ['the same, while writers saturate the cores', 'until a write succeeds', ...both('vanish-busy', 'seconds', 's')],
       ['a broker loses its peers', "until a producer's send fails", ...own('isolated', 'seconds', 's')],
       ['all connections to the bucket die silently', 'three uploads in turn', ...own('dead-pool', 'seconds', 's')],
-      ['the same', '16 uploads at once', ...own('dead-pool', 'seconds of a burst', 's')],
-      ['every 50th of 640 uploads is slow', 'new connections, under a steady load', ...own('slow-bucket', 'connections, steady')],
-      ['the same', 'new connections, with bursts of 16', ...own('slow-bucket', 'connections, bursts')],
     ])
     return [command(network), calls, faults].join('\n\n')
   },

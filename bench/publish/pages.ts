@@ -7,6 +7,7 @@ import type { Blocks } from './markdown.ts'
 import { NETWORK_BLOCKS } from './network-blocks.ts'
 import type { AllResults } from './results.ts'
 import { STORE_BLOCKS } from './store-blocks.ts'
+import { THREAD_BLOCKS } from './thread-blocks.ts'
 
 export const PAGES = ['README.md', 'docs/run/benchmarks.md', 'docs/run/sizing.md'] as const
 const MARKED = /^(<!-- figures: (.+) -->)$[\s\S]*?^(<!-- end of figures -->)$/gm
@@ -16,6 +17,7 @@ export const BLOCKS: Blocks = {
   ...FLEET_BLOCKS,
   ...LEADERLESS_BLOCKS,
   ...STORE_BLOCKS,
+  ...THREAD_BLOCKS,
   ...BROKER_BLOCKS,
   ...NETWORK_BLOCKS,
   'set-up'(results) {

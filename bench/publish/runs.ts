@@ -1,11 +1,12 @@
 /** The runs whose figures the manual shows: the arguments of `npm run bench` for each. */
 export const RUNS = {
-  append: 'append --only append,fetch,leaderless,costs',
+  append: 'append --only append,fetch,costs',
   fleet: 'append --only setups,members --rounds 3 --round-ms 3000',
   leaderless: 'leaderless',
+  maintenance: 'maintenance --buckets minio --rounds 1',
   scale:
-    'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,rewritten,paged,walks ' +
-    '--svg docs/run/lookups.svg',
+    'scale --sizes 0.3,1,6,30 --only uniform,sequential,footprint,fetch,large-cache,rewritten,' +
+    'paged --svg docs/run/lookups.svg',
   sustained:
     'scale --rounds 3 --peers @nxtedition/rocksdb --only sustained,wide-objects,steady-state',
   store:
@@ -21,7 +22,6 @@ export const RUNS = {
   features: 'broker --rounds 1 --only start,killed,restore,fast-latency,compaction,tls',
   quiet: 'size --only follow',
   storm: 'size --only storm',
-  upkeep: 'size --only merge,compact',
   kfake: 'peers --rounds 3 --only start,sends',
   network: 'network --rounds 1 --directory /dev/shm',
 } as const

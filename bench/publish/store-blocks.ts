@@ -1,18 +1,18 @@
 /** The store's figures in the manual. */
-import { countText } from '../../src/main/base/units.ts'
 import { POSTGRES } from '../append/postgres.ts'
 import { PEER_SETUPS, SETUP_CALLS, SETUPS } from '../append/setups.ts'
 import { WAYMARK } from '../harness/measure.ts'
-import { LOOKUPS } from '../scale/reads.ts'
+import { FETCHES, LOOKUPS } from '../scale/reads.ts'
 import { ETCD, LMDB, ROCKSDB } from '../store/peers/peers.ts'
 import { type Blocks, command, msOf, peerName, rough, table } from './markdown.ts'
 import { cpuRatio, isLevelInCpu, rateRatio } from './ratios.ts'
 import { type AllResults, cpuUs, detailOf, type Kept, type RunResults } from './results.ts'
 
 const MILLIONS = [0.3, 1, 6, 30]
-const PLACES = ['on one node', 'on the leader', 'on a follower']
+const PLACES = ['on the leader', 'on a follower']
 const BESIDE_BEST = ['Waymark', 'best peer', "peer's rate", 'ratio']
 const STALL = 'longest stop of the event loop, ms'
+const MEMORY = 'resident MB'
 const BYTES = 'bytes an extent'
 
 const sized = (millions: number, call = ''): string => `${call}, ${millions} million extents`
@@ -50,9 +50,10 @@ function lookupsBySize({ scale }: AllResults, workload: string): string {
 }
 
 /** A row of the README. The medians alone would claim a lead that some rounds do not have. */
-function headline(name: string, own: Kept, peer: Kept): string[] {
-  const theirs = `${peerName(peer.store)}: ${rough(cpuUs(peer), 'µs')}`
-  return [name, rough(cpuUs(own), 'µs'), isLevelInCpu(own, peer) ? `${theirs}, level` : theirs]
+function headline(name: string, own: Kept, peer: Kept, noteOn = (_: Kept) => ''): string[] {
+  const [ours, theirs] = [own, peer].map(figure => rough(cpuUs(figure), 'µs') + noteOn(figure))
+  const verdict = isLevelInCpu(own, peer) ? ', level' : ''
+  return [name, ours, `${peerName(peer.store)}: ${theirs}${verdict}`]
 }
 
 /** The README's table. Each of its numbers is also in one of the others. */
@@ -66,26 +67,27 @@ function headlines(results: AllResults): string {
       headline('the same on three members', own(SETUPS.threeShards), peer(PEER_SETUPS.replicated)),
     ]
   }
-  const lookup = (name: string, millions: number): string[] =>
+  const lookup = (name: string, millions: number, noteOn?: (figure: Kept) => string): string[] =>
     headline(
       name,
       scale.of('uniform', sized(millions, LOOKUPS.sync)),
       scale.of('uniform', sized(millions), LMDB),
+      noteOn,
     )
-  const bytes = (store?: string): string =>
-    rough(detailOf(scale.of('footprint', '30 million extents', store), BYTES), 'bytes')
+  const commit = (name: string, callers: number): string[] =>
+    headline(name, commitsOf(results, callers, WAYMARK), commitsOf(results, callers, ROCKSDB))
+  const footprint = (store?: string): Kept => scale.of('footprint', '30 million extents', store)
+  const memory = ({ store }: Kept): string => `, ${rough(detailOf(footprint(store), MEMORY), 'MB')}`
+  const bytes = (store?: string): string => rough(detailOf(footprint(store), BYTES), 'bytes')
   return table(
     ['CPU time, on one node with eight shards', 'Waymark', 'peer'],
     [
       ...besidePostgres('a durable append of 50 batches', SETUP_CALLS.append),
       ...besidePostgres('a fetch of ten partitions', SETUP_CALLS.fetch),
       lookup('a random synchronous lookup among 0.3 million extents', 0.3),
-      lookup('the same among 30 million', 30),
-      headline(
-        'a durable commit, in a burst',
-        commitsOf(results, 256, WAYMARK),
-        commitsOf(results, 256, ROCKSDB),
-      ),
+      lookup('the same among 30 million, and the memory', 30, memory),
+      commit('a durable commit, in a burst', 256),
+      commit('the same by one caller', 1),
       headline(
         'an extent under steady retention, one shard',
         sustained.of('steady-state'),
@@ -95,18 +97,6 @@ function headlines(results: AllResults): string {
     ],
   )
 }
-
-function threadTimes({ store }: AllResults): [lookup: Kept, commit: Kept] {
-  return [
-    store.of('threads', 'findByOffsetSync on 2 attached threads'),
-    store.of('threads', 'flushes and compactions'),
-  ]
-}
-
-const THREADS = ['callers', 'workers', 'main', 'rest']
-/** As the table shows them, so that a reader can compute the claim below it. */
-const timesOf = (figure: Kept): number[] =>
-  THREADS.map(kind => Number(detailOf(figure, `${kind} us`).toFixed(1)))
 
 export const STORE_BLOCKS: Blocks = {
   headlines,
@@ -122,7 +112,8 @@ export const STORE_BLOCKS: Blocks = {
         besideBest(store, '`findByOffsetsInto`, in memtables', 'lookup-memtable', 'Into*of 64'),
         besideBest(store, '`getSync`, in memtables', 'get', 'records: getSync', ', as loaded'),
         besideBest(store, '`getSync`, in SSTables', 'get', 'records: getSync', ', settled'),
-        besideBest(store, 'a scan of 100 records, in SSTables', 'scan100', 'scan', ', settled'),
+        besideBest(store, '`scan` of 100 records, in SSTables', 'scan100', 'scan', ', settled'),
+        besideBest(store, 'the same with `visit`', 'scan100', 'visit*', ', settled'),
         besideBest(store, 'load rows in random order', 'load', 'in flight', ', random order'),
         besideBest(store, 'load rows in key order', 'load', 'in flight', ', partition order'),
       ],
@@ -211,8 +202,7 @@ export const STORE_BLOCKS: Blocks = {
         row("64 callers, `consistency: 'stale'`", 'weaker', '64 callers, consistency stale'),
       ],
     )
-    const lmdb = rough(cpuUs(cluster.of('linearizable', '', LMDB)), 'µs')
-    return `${command(cluster)}\n\n${times}\n\nIn the same run, lmdb takes ${lmdb} on one node.`
+    return `${command(cluster)}\n\n${times}`
   },
 
   'scale command': ({ scale }) => command(scale),
@@ -226,29 +216,32 @@ export const STORE_BLOCKS: Blocks = {
     ]
     return table(
       ['µs of CPU time among 6 million extents', 'behind rewritten extents', 'with paged indexes'],
-      [...CALLS.map(([name, call]) => row(name, call)), row('lmdb, unchanged', '', LMDB)],
+      [row('`findByOffsetSync`', LOOKUPS.sync), row('lmdb, unchanged', '', LMDB)],
     )
   },
 
+  'large fetches'({ scale }) {
+    const caches = { fetch: 'the default cache', 'large-cache': 'a cache of 512 MiB' }
+    const rows = Object.values(FETCHES).flatMap(({ partitions }) =>
+      Object.entries(caches).map(([workload, cache]) => {
+        const ending = sized(30, ` ${partitions} partitions`)
+        const [own, peer] = [scale.of(workload, ending), scale.of(workload, ending, LMDB)]
+        const times = [own, peer].map(figure => rough(cpuUs(figure)))
+        return [`${partitions} partitions, with ${cache}`, ...times, cpuRatio(own, peer)]
+      }),
+    )
+    return table(['µs of CPU time for a fetch', 'Waymark', 'lmdb', 'ratio'], rows)
+  },
+
   footprint({ scale }) {
-    const sizes = table(
+    return table(
       ['with 30 million extents', 'resident memory', 'bytes on disk for an extent'],
       [WAYMARK, LMDB, ROCKSDB].map(store => {
         const figure = scale.of('footprint', '30 million extents', store)
         const name = store === WAYMARK ? 'Waymark' : peerName(store)
-        return [name, rough(detailOf(figure, 'resident MB'), 'MB'), rough(detailOf(figure, BYTES))]
+        return [name, rough(detailOf(figure, MEMORY), 'MB'), rough(detailOf(figure, BYTES))]
       }),
     )
-    const walks = table(
-      ['cached extents per second of CPU time', 'ratio to a scan in lmdb'],
-      Object.entries({ listExtents: 'a page', getCompactionInfo: 'a whole partition' }).map(
-        ([call, reach]) => [
-          `\`${call}\``,
-          rateRatio(scale.of('walks', `${call}, ${reach}`), scale.ofPeers('walks', reach)),
-        ],
-      ),
-    )
-    return `${sizes}\n\n${walks}`
   },
 
   cold({ cold }) {
@@ -265,28 +258,6 @@ export const STORE_BLOCKS: Blocks = {
       ],
     )
     return `${command(cold)}\n\n${counts}`
-  },
-
-  'thread times'(results) {
-    const [lookup, commit] = threadTimes(results)
-    const ofLog = ['log bytes', 'syncs per 1000'].map(name => detailOf(commit, name))
-    return table(
-      [
-        ...['call', 'calling threads, µs', 'workers, µs', 'main thread, µs'],
-        ...['I/O pool and other, µs', 'WAL bytes', 'syncs per 1 000 calls'],
-      ],
-      [
-        ['a lookup', ...timesOf(lookup).map(String), 0, 0],
-        ['a commit', ...timesOf(commit).map(String), ...ofLog],
-      ],
-    )
-  },
-
-  'main thread'(results) {
-    const [callers, workers, main, rest] = timesOf(threadTimes(results)[1])
-    const cores = Math.round((callers + workers + main + rest) / main)
-    const commits = countText(Number((1e6 / main).toPrecision(2)))
-    return `By this model a single node's main thread is full at about ${cores} cores, with ${commits} commits a second.`
   },
 
   'extent sizes'({ tables }) {

@@ -13,6 +13,7 @@ import type { Round } from '../../../bench/harness/measure.ts'
 import { defineSuite } from '../../../bench/harness/suite.ts'
 import { batchBytes } from '../../test/batches.ts'
 import { BUCKETS, openPlace } from '../buckets/places.ts'
+import { MAINTENANCE_COSTS as COSTS } from './costs.ts'
 
 const SHARDS = 8
 const BROKERS = 6
@@ -85,11 +86,11 @@ async function measure(store: Metastore, load: Load, seconds: number): Promise<R
   await store.collectGarbage()
   const scale = SHARDS / seconds / load.calls
   const details = {
-    cores: scale * sums.cpuSeconds,
-    'GETs a second': scale * sums.gets,
-    'PUTs a second': scale * sums.puts,
-    'dollars a month': scale * MONTH_SECONDS * (sums.puts * PUT_DOLLARS + sums.gets * GET_DOLLARS),
-    'copies of a byte': writtenBytes / producedBytes,
+    [COSTS.cores]: scale * sums.cpuSeconds,
+    [COSTS.gets]: scale * sums.gets,
+    [COSTS.puts]: scale * sums.puts,
+    [COSTS.dollars]: scale * MONTH_SECONDS * (sums.puts * PUT_DOLLARS + sums.gets * GET_DOLLARS),
+    [COSTS.copies]: writtenBytes / producedBytes,
   }
   return { operations: load.calls, elapsedMs: sums.elapsedMs, details }
 }

@@ -20,11 +20,11 @@ import { WireClient } from '../../test/support/wire-client.ts'
 import { Broker, MemoryObjectStore } from '../brokers/measured-broker.ts'
 import { namesOf, type Shape } from '../clients/wide-topics.ts'
 
-export const MERGE_GETS = 'GETs to merge a batch'
-export const READ_BYTES = 'bytes read for one produced'
-export const COMPACT_GETS = 'GETs to compact a partition'
-export const COMPACT_PUTS = 'PUTs to compact a partition'
-export const DOLLARS = 'dollars a month'
+const MERGE_GETS = 'GETs to merge a batch'
+const READ_BYTES = 'bytes read for one produced'
+const COMPACT_GETS = 'GETs to compact a partition'
+const COMPACT_PUTS = 'PUTs to compact a partition'
+const DOLLARS = 'dollars a month'
 const PRICES = { get: 0.4e-6, put: 5e-6 }
 const MONTH_MINUTES = 30 * 24 * 60
 /** A log is compacted when the newest record of its first dirty extent is an hour old. */

@@ -40,14 +40,14 @@ test('the page names the usual version once, and that of each other run', () => 
   const ofOneMachine = recorded.replace(/"machine":"[^"]*"/g, '"machine":"an abacus"')
   const same = new Results(ofOneMachine.replace(/"version":"[^"]*"/g, '"version":"0.0.2"')).all()
   assert.equal(withFigures(read('docs/run/benchmarks.md'), same).split('0.0.2').length, 2)
-  // The figures of the run `tables` are sizes of formats, on another page.
+  // The figures of the run `tables` are sizes of formats, and have no version.
   for (const run of RUN_NAMES.filter(name => name !== 'tables')) {
     const mixed = ofOneMachine.replace(
       new RegExp(`("run":"${run}","version":)"[^"]*"`),
       '$1"0.0.1"',
     )
-    const page = withFigures(read('docs/run/benchmarks.md'), new Results(mixed).all())
-    const [, after, ...more] = page.split('measured version 0.0.1:')
+    const pages = withFigures(PAGES.map(read).join('\n'), new Results(mixed).all())
+    const [, after, ...more] = pages.split('measured version 0.0.1:')
     assert.deepEqual([/npm run bench -- (.*)/.exec(after)?.[1], more], [RUNS[run], []])
   }
 })
