@@ -1,5 +1,7 @@
-/** `npm run dev -- test:costs`: see commitCosts(). */
+/** `npm run dev -- test:costs [--missing]`: see commitCosts(). */
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { commitCosts } from './costs.ts'
 
-commitCosts(join(import.meta.dirname, '../../..'))
+const { values } = parseArgs({ options: { missing: { type: 'boolean', default: false } } })
+commitCosts(join(import.meta.dirname, '../../..'), values.missing)

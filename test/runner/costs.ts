@@ -32,9 +32,13 @@ export function recordCosts(root: string, measured: Costs): void {
   write(path, new Map([...read(path), ...measured]))
 }
 
-/** Makes the committed record that of this checkout, for the files that still exist. */
-export function commitCosts(root: string): void {
-  const existing = [...recordedCosts(root)].filter(([source]) => existsSync(join(root, source)))
+/**
+ * Makes the committed record that of this checkout, for the files that still exist.
+ * @param onlyMissing keeps the committed costs, which may be of a machine with another speed
+ */
+export function commitCosts(root: string, onlyMissing: boolean): void {
+  const costs = [...recordedCosts(root), ...(onlyMissing ? committedCosts(root) : [])]
+  const existing = costs.filter(([source]) => existsSync(join(root, source)))
   write(join(root, COMMITTED), new Map(existing))
 }
 
