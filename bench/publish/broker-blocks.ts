@@ -1,7 +1,6 @@
 /** The broker's figures in the manual. */
 import { AS_IT_COMES, KAFKA } from '../../broker/bench/brokers/subjects.ts'
 import { CPU_MS, WIRE_BYTES } from '../../broker/bench/size/follow.ts'
-import { BURST_MS, ELECTIONS, FAILED, STALL_MS } from '../../broker/bench/size/storm.ts'
 import { type Blocks, command, latenciesOf, msOf, rough, table } from './markdown.ts'
 import { rateRatio } from './ratios.ts'
 import { detailOf, type Kept } from './results.ts'
@@ -55,19 +54,6 @@ export const BROKER_BLOCKS: Blocks = {
       ['with', 'without'].flatMap(session => PARTITIONS.map(count => row(count, session))),
     )
     return `${command(quiet)}\n\n${costs}`
-  },
-
-  storm({ storm }) {
-    const bursts = table(
-      ['TLS clients at once', 'failed', 'elections', 'longest stall, ms', 'whole burst, ms'],
-      [400, 2000].map(clients => [
-        clients,
-        ...[FAILED, ELECTIONS, STALL_MS, BURST_MS].map(detail =>
-          rough(detailOf(storm.of('storm', `${clients} clients`), detail)),
-        ),
-      ]),
-    )
-    return `${command(storm)}\n\n${bursts}`
   },
 
   kfake({ kfake }) {

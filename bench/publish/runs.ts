@@ -21,7 +21,6 @@ export const RUNS = {
     "--cases 'directory,it comes,cache,levelled,second*S3'",
   features: 'broker --rounds 1 --only start,killed,restore,fast-latency,compaction,tls',
   quiet: 'size --only follow',
-  storm: 'size --only storm',
   kfake: 'peers --rounds 3 --only start,sends',
   network: 'network --rounds 1 --directory /dev/shm',
 } as const

@@ -13,10 +13,10 @@ import { makeCertificates } from '../../test/logins/openssl.ts'
 import { WireClient } from '../../test/support/wire-client.ts'
 import { BROKERS, createSpreadTopic, ProcessCluster } from '../brokers/process-cluster.ts'
 
-export const FAILED = 'clients that failed'
-export const ELECTIONS = 'elections'
-export const STALL_MS = 'longest stall, ms'
-export const BURST_MS = "the burst's CPU ms"
+const FAILED = 'clients that failed'
+const ELECTIONS = 'elections'
+const STALL_MS = 'longest stall, ms'
+const BURST_MS = "the burst's CPU ms"
 const STALL_SHARE = "the stall's share"
 
 export function storms(run: Run): Case[] {
