@@ -37,6 +37,8 @@ async function fill(store: Metastore, partitions: TopicPartition[], count: numbe
       maxTimestamp: Date.now(),
     }))
     const objectId = await store.newObjectId(some[0])
+    // The load warns of missing objects, but reads none.
+    await store.objects.put(objectId, Buffer.of(0))
     return await store.append({ objectId, sizeBytes: some.length * EXTENT_BYTES, batches })
   }
   for (let i = 0; i < count; i++) await Promise.all(objects.map(append))
