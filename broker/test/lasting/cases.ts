@@ -39,6 +39,12 @@ const CASES = {
     ...SHEDS,
     most: { ...SHEDS.most, duplicates: 0, overtakers: 0 },
   },
+  // Ten times the link's rate come from the first moment on, before any upload has ended.
+  flood: {
+    scenario: { ...THIN, idempotent: false, offerMBs: 5, warmS: 0, loadS: 40, calmS: 0 },
+    least: { ackedMBs: 0.35 },
+    most: { timeouts: 0, duplicates: 0, overtakers: 0 },
+  },
   'thin-link-librdkafka': {
     scenario: {
       ...{ ...THIN, client: 'librdkafka', producers: 160, width: 2 },
@@ -92,6 +98,11 @@ const CASES = {
   },
   // Healthy loads. A batch of the far bucket waits for one interval and one PUT.
   far: { scenario: FAR, most: { ...UNREFUSED, p50Ms: 1000, maxMs: 1100 } },
+  // A log that has proven nothing yet loses the time of one PUT.
+  'far-start': {
+    scenario: { ...FAR, producers: 40, batchBytes: 25_000, offerMBs: 10, warmS: 0, loadS: 4 },
+    most: { ...UNREFUSED, p50Ms: 1100, maxMs: 1900 },
+  },
   'far-round': {
     scenario: { ...FAR, ...CRUMBS, warmS: 5, loadS: 30 },
     most: { ...UNREFUSED, maxMs: 1100, roundMs: 7500, roundErrors: 0 },

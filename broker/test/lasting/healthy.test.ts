@@ -11,6 +11,8 @@ import { expectCase } from './verdict.ts'
 
 test('a far bucket delays a batch by one PUT', () => expectCase('far', 'log', 'own'))
 
+test('a new log takes a heavy load to a far bucket', () => expectCase('far-start', 'log'))
+
 test('maintenance keeps its pace on a far bucket', () => expectCase('far-round', 'log', 'own'))
 
 test('slow uploads now and then cause no refusal', () => expectCase('stragglers', 'log', 'own'))

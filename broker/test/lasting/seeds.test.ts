@@ -13,6 +13,7 @@ import { expectBounds } from './verdict.ts'
 test('all who share a full link make progress', () =>
   runSeeds({
     count: seedCount('LASTING_SEEDS', 15),
+    failedBefore: [590536581, 918010731],
     least: { refusing: 0.2, throttled: 0.1, closed: 0.2 },
     async run(seed) {
       const figures = await expectBounds(drawCase(seed), String(seed))

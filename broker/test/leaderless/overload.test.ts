@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { clock } from 'waymark/internal'
 import { simulateClock } from '../../../test/support/simulated-clock.ts'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
@@ -62,6 +63,60 @@ test('a program that relies on ready() waits for an overload, and is not refused
   await readying
   await log.close()
   assert.deepEqual([await impatient, await patient], [REFUSED, 2])
+})
+
+/** A new log whose first upload is held, and fills its window. */
+async function withFullWindow(t: TestContext) {
+  const kit = await openKit()
+  const log = kit.newLog({ batchBytesMax: 3_000_000 })
+  const [tp] = newTopic()
+  const held = kit.bucket.hold(RECORD_PUTS)
+  t.after(async () => {
+    held.end()
+    await log.close()
+    await kit[Symbol.asyncDispose]()
+  })
+  void log.produce(tp, sized('old', 2_200_000))
+  await until('the upload is held', () => held.count === 1)
+  const produce = (batch: Buffer, timeoutMs?: number) =>
+    outcomeOf(log.produce(tp, batch, { timeoutMs }))
+  return { kit, log, tp, held, produce }
+}
+
+test('batches beyond the window wait in their order, until close() at the latest', async t => {
+  const { log, held, produce } = await withFullWindow(t)
+  const outcomes = [produce(batchOf('a')), produce(batchOf('b'), Infinity), produce(batchOf('c'))]
+  await new Promise(resolve => setTimeout(resolve, 50))
+  assert.equal(held.count, 1)
+  const closing = log.close()
+  await until('the batches are sent', () => held.count === 2)
+  held.end()
+  await closing
+  assert.deepEqual(await Promise.all(outcomes), [1, 2, 3])
+})
+
+test('batches that have waited too long are refused, with those that are being checked', async t => {
+  const { kit, log, tp, held, produce } = await withFullWindow(t)
+  const looks: (() => void)[] = []
+  const { monotonicMs, setTimeout } = clock
+  const timers = t.mock.method(clock, 'setTimeout', (run: () => void, ms: number) => {
+    looks.push(run)
+    return setTimeout(run, ms)
+  })
+  const outcomes = [produce(batchOf('a'))]
+  timers.mock.restore()
+  const compressed = batchOf('b', { codec: [1, gzipSync] })
+  outcomes.push(produce(batchOf('kept'), Infinity), produce(compressed))
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + 10_500)
+  looks[0]()
+  await until('the batch without a timeout is sent', () => held.count === 2)
+  const refused = (await Scrape.of(kit.store)).by('cause', 'refused_batches_total')
+  assert.deepEqual(refused, { bucket: 2, memory: 0 })
+  held.end()
+  await log.close()
+  assert.deepEqual(await Promise.all(outcomes), [REFUSED, 1, REFUSED])
+  await using reader = kit.newLog()
+  assert.equal(await readAll(reader, tp), '0:old 1:kept')
 })
 
 test('with a timeout, ready() resolves although the memory is full', async () => {

@@ -182,6 +182,21 @@ test('backlogs give way while the bucket throttles puts, and recover', async t =
   assert.equal(await tripAfter(1000, 60_000), 128, 'a burst long ago')
 })
 
+test('a thin link gets the GETs of ten seconds, and a far bucket all', async t => {
+  mockClock(t)
+  const { begun, run } = heldPlaces()
+  run('later', 2000, 100_000)
+  const tripAfter = async (delayMs: number): Promise<number> => {
+    t.mock.timers.tick(delayMs)
+    for (const { end } of begun.splice(0)) end()
+    await nextTurn()
+    return begun.length
+  }
+  assert.deepEqual([await tripAfter(3000), await tripAfter(20_000)], [128, 64])
+  assert.equal(await tripAfter(200_000), 32, 'backlogs keep their quarter')
+  assert.deepEqual([await tripAfter(5000), await tripAfter(800)], [64, 128])
+})
+
 test('a wide fetch fills no urgent rank', () => {
   const gets = { later: Infinity, first: Infinity }
   const limits = { sizeBytes: Infinity, newBytes: 0, gets, newPlaces: 12 }

@@ -111,6 +111,20 @@ test("the low mark leaves room for a far bucket's latency", t => {
   assert.equal(scene.backlog.pressure, 0)
 })
 
+test('the window follows the proven rate, and only a late upload narrows it', t => {
+  const scene = new Scene(t)
+  const { backlog } = scene
+  assert.equal(backlog.roomBytes, 2 ** 21)
+  scene.upload(MB, 1000)
+  scene.upload(1000, 1000)
+  assert.equal(backlog.roomBytes, 8 * MB)
+  scene.upload(8 * MB, 16_000)
+  assert.equal(backlog.roomBytes, 4 * MB)
+  backlog.begin(3 * MB)
+  scene.upload(10_000, 50)
+  assert.equal(backlog.roomBytes, MB, 'a small upload beside a large one')
+})
+
 test('a batch that could not be committed in time is refused, however old and small', t => {
   const scene = new Scene(t).overload(24)
   const tiny = offerOf('a', 'p', {}, 100)

@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const PRODUCERS_TEST = 'broker/test/lasting/producers.test.ts'
+const OVERLOAD_TEST = 'broker/test/leaderless/overload.test.ts'
 const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
 
 export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
@@ -11,6 +12,41 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     find: 'if (this.#backlog.isOverloaded) return !this.#isClosed',
     replacement: '',
     test: [PRODUCERS_TEST, 'the log keeps the rate of a thin link'],
+  },
+  {
+    rule: 'the log uploads no more than its link is proven to carry',
+    file: 'broker/src/leaderless/produce/upload-gate.ts',
+    find: 'this.#sides.hasRoom()',
+    replacement: 'this.sizeBytes >= 0',
+    test: [PRODUCERS_TEST, 'no request of a sudden overload times out'],
+  },
+  {
+    rule: 'no batch passes one that waits at the gate',
+    file: 'broker/src/leaderless/produce/upload-gate.ts',
+    find: 'this.#queue.length === 0 && ',
+    replacement: '',
+    test: [OVERLOAD_TEST, 'batches beyond the window wait in their order'],
+  },
+  {
+    rule: 'a batch without a timeout does not expire at the gate',
+    file: 'broker/src/leaderless/produce/upload-gate.ts',
+    find: 'hasExpired && Number.isFinite(entry.expiresAt)',
+    replacement: 'hasExpired',
+    test: [OVERLOAD_TEST, 'batches that have waited too long are refused'],
+  },
+  {
+    rule: 'a batch that is being checked does not overtake an expired one',
+    file: 'broker/src/leaderless/produce/intake.ts',
+    find: "if (entry.state === 'shed') throw SHED",
+    replacement: '',
+    test: [OVERLOAD_TEST, 'batches that have waited too long are refused'],
+  },
+  {
+    rule: 'replays leave a thin link no more GETs than it soon carries',
+    file: 'broker/src/log/read/read-queue.ts',
+    find: 'isLinkFull ? 0 : ',
+    replacement: '',
+    test: ['broker/test/log/read-ranks.test.ts', 'a thin link gets the GETs of ten seconds'],
   },
   {
     rule: 'the interval of uploads grows while the bucket throttles',

@@ -7,6 +7,7 @@
  *  3. At the deadline of close(), every batch has its result.
  *  4. An overload refuses a batch before it is copied (shedder.ts). It refuses none of a program
  *     that relies on ready() instead, because such a program may never send a batch again.
+ *  5. Batches that came before an overload was known expire at the gate (upload-gate.ts).
  */
 import { isUint8Array } from 'node:util/types'
 import type { PartitionRoute } from 'waymark'
@@ -23,14 +24,19 @@ import type { ProduceOptions, ProduceResult } from '../types.ts'
 import { BatchChecks, DECOMPRESSED_BYTES_MAX, type Unchecked } from './batch-checks.ts'
 import { Committer } from './committer.ts'
 import { Sequences } from './sequences.ts'
+import { type Gated, UploadGate } from './upload-gate.ts'
 import { type Entry, Uploader } from './uploader.ts'
 
 /** The memory of a waiting batch besides its bytes. */
 const ENTRY_BYTES = 1024
 /** Node's own pool serves smaller buffers faster. */
 const POOLED_BYTES_MAX = 4096
+/** A batch may wait at the gate for this part of the clients' timeout. The rest is for its upload. */
+const GATE_TIME = 1 / 3
 
-interface Received extends Entry, Pick<Unchecked, 'limits'> {
+interface Received extends Entry, Pick<Unchecked, 'limits'>, Pick<Gated, 'expiresAt'> {
+  readonly client: string | undefined
+  state: 'unchecked' | 'checked' | 'shed'
   /** The batch's time after its check. */
   timestamp: number
 }
@@ -46,6 +52,7 @@ export class Intake {
   readonly #parts: LogParts<WritableStore>
   readonly #limits: TopicLimits
   readonly #sequences: Sequences
+  readonly #gate: UploadGate<Received>
   readonly #uploader: Uploader
   readonly #shedder: Shedder
   readonly #checks: BatchChecks<Received>
@@ -70,7 +77,13 @@ export class Intake {
       futureMsMax: parts.options.timestampAheadMsMax,
     }
     this.#sequences = new Sequences(parts)
-    this.#uploader = new Uploader(parts, new Committer(parts, this.#sequences))
+    this.#gate = new UploadGate({
+      hasRoom: () => this.#uploader.hasRoom,
+      pass: entry => this.#uploader.add(entry),
+      onFull: () => void this.#uploader.endInterval(),
+      onExpired: entries => this.#expire(entries),
+    })
+    this.#uploader = new Uploader(parts, new Committer(parts, this.#sequences), this.#gate)
     this.#shedder = new Shedder(this.#uploader.backlog)
     this.#shardBytes = new Array(parts.store.shardCount).fill(0)
     this.#checks = new BatchChecks(parts, {
@@ -102,20 +115,22 @@ export class Intake {
     checkFraming(sent)
     if (sent.length > limits.maxMessageBytes) checkBatch(sent, limits.maxMessageBytes)
     const timeoutMs = options?.timeoutMs ?? (this.#isPaced ? Number.POSITIVE_INFINITY : undefined)
-    const isShedding = timeoutMs !== Number.POSITIVE_INFINITY && this.#shedder.isShedding(timeoutMs)
-    const onResult = isShedding ? this.#shedder.admit(offerOf(route, sent, options)) : undefined
+    const client = options?.client
+    const maySendAgain = timeoutMs !== Number.POSITIVE_INFINITY
+    const isShedding = maySendAgain && this.#shedder.isShedding(timeoutMs)
+    const onResult = isShedding ? this.#shedder.admit(offerOf(route, sent, client)) : undefined
     if (isShedding && onResult === undefined) return this.#shed(route, sent)
     if (!this.#hasRoom(route.shard, sent.length + ENTRY_BYTES)) {
       this.#onRefused('memory', route, sent)
       onResult?.()
       // A caller that names a timeout has clients that send the batch again.
-      if (Number.isFinite(timeoutMs)) this.#shedder.refuse(offerOf(route, sent, options))
+      if (Number.isFinite(timeoutMs)) this.#shedder.refuse(offerOf(route, sent, client))
       const message = `the batches of shard ${route.shard} have filled their part of bufferBytesMax`
       throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
     }
     const batch = new RecordBatch(this.#copyOf(sent))
     this.#count(route.shard, sent.length + ENTRY_BYTES)
-    const result = this.#enter(route, batch, limits)
+    const result = this.#enter(route, batch, limits, client, maySendAgain)
     return onResult === undefined ? result : result.finally(onResult)
   }
 
@@ -131,6 +146,22 @@ export class Intake {
       this.#parts.observer.counts.addRequest('Produce', SHED.code, begunAt)
       return failedProduce(SHED)
     })
+  }
+
+  /** Refuses the gate's entries, and the later ones that are still being checked. */
+  #expire(entries: readonly Received[]): void {
+    const unchecked = [...this.#open].filter(
+      ({ state, expiresAt }) => state === 'unchecked' && Number.isFinite(expiresAt),
+    )
+    const pause = this.#shedder.pause()
+    for (const entry of [...entries, ...unchecked]) {
+      const { route, batch, client } = entry
+      this.#shedder.refuse(offerOf(route, batch.bytes, client))
+      this.#onRefused('bucket', route, batch.bytes)
+      if (entry.state === 'checked') release(batch.bytes)
+      entry.state = 'shed'
+      void pause.then(() => entry.fail(SHED))
+    }
   }
 
   /** See LeaderlessLog.ready(). */
@@ -179,6 +210,7 @@ export class Intake {
   /** Resolves when all batches have their results. */
   async close(): Promise<void> {
     this.#shedder.close()
+    this.#gate.open()
     await this.#checks.drained()
     this.#uploader.sealAll()
     while (this.#open.size > 0) await this.#freed.wait()
@@ -209,15 +241,25 @@ export class Intake {
     return copy
   }
 
-  #enter(route: PartitionRoute, batch: RecordBatch, limits: TopicLimits): Promise<ProduceResult> {
+  #enter(
+    route: PartitionRoute,
+    batch: RecordBatch,
+    limits: TopicLimits,
+    client: string | undefined,
+    maySendAgain: boolean,
+  ): Promise<ProduceResult> {
     const { counts } = this.#parts.observer
     const begunAt = clock.monotonicMs()
     const { recordCount } = batch
+    const { timeoutMs } = this.#uploader.backlog
     let resolve: (result: ProduceResult | Promise<ProduceResult>) => void
     const entry: Received = {
       route,
       batch,
       limits,
+      client,
+      state: 'unchecked',
+      expiresAt: maySendAgain ? begunAt + GATE_TIME * timeoutMs : Number.POSITIVE_INFINITY,
       sizeBytes: batch.bytes.length,
       producerId: batch.producerId,
       arrival: this.#sequences.mark,
@@ -250,6 +292,7 @@ export class Intake {
 
   #admit(entry: Received, batch: RecordBatch): void {
     this.#parts.deadline.throwIfAborted()
+    if (entry.state === 'shed') throw SHED
     checkProducer(batch)
     // A broker of 0.10.0 serves the stored leader epoch, which must never fall.
     batch.assign(0, 0)
@@ -260,20 +303,22 @@ export class Intake {
       entry.batch = batch
       entry.sizeBytes = batch.bytes.length
     }
-    this.#uploader.add(entry)
+    entry.state = 'checked'
+    this.#gate.add(entry)
   }
 
-  #refuse(entry: Entry, error: unknown): void {
+  #refuse(entry: Received, error: unknown): void {
     this.#sequences.forget(entry.route, entry.producerId)
     release(entry.batch.bytes)
-    entry.fail(error)
+    // A shed batch gets its result after the pause.
+    if (entry.state !== 'shed') entry.fail(error)
   }
 }
 
-function offerOf(route: PartitionRoute, sent: Buffer, options?: ProduceOptions): Offer {
+function offerOf(route: PartitionRoute, sent: Buffer, client: string | undefined): Offer {
   const [batch, partition] = [new RecordBatch(sent), keyOf(route)]
   const { producerId } = batch
-  const sender = producerId < 0 ? `client ${options?.client ?? partition}` : `${producerId}`
+  const sender = producerId < 0 ? `client ${client ?? partition}` : `${producerId}`
   return { sender, partition, batch }
 }
 

@@ -30,11 +30,13 @@ export class OpenUploads {
   readonly ended: Condition = new Condition()
   readonly #backlog: UploadBacklog
   readonly #parts: LogParts<WritableStore>
+  readonly #onEnded: () => void
   readonly #open = new Set<OpenUpload>()
   #storedCount = 0
   #putSteps = 0
 
-  constructor(parts: LogParts<WritableStore>, backlog: UploadBacklog) {
+  constructor(parts: LogParts<WritableStore>, backlog: UploadBacklog, onEnded: () => void) {
+    this.#onEnded = onEnded
     this.#backlog = backlog
     this.#parts = parts
     const { deadline } = parts
@@ -70,6 +72,7 @@ export class OpenUploads {
         if (isStored) this.#storedCount++
         onEnded(isStored)
         this.ended.notify()
+        this.#onEnded()
       }
       const upload: OpenUpload = {
         begunAt: clock.monotonicMs(),

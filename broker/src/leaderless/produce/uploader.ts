@@ -23,6 +23,7 @@ import { asKafkaError, type LogParts, WRITE_ROOM, type WritableStore } from '../
 import type { Committer, Pending, Uploaded } from './committer.ts'
 import { OpenUploads } from './open-uploads.ts'
 import { producerOf } from './sequences.ts'
+import type { UploadGate } from './upload-gate.ts'
 
 const BATCHES_MAX = Math.floor((WRITE_ROOM - roomOf({ objects: 1 })) / roomOf({ batches: 1 }))
 /** Healthy shards refill an empty stock of shared ids in less time. */
@@ -64,16 +65,24 @@ export class Uploader {
   /** The interval is over, and waits for the end of an upload. */
   #isHeld = false
 
-  constructor(parts: LogParts<WritableStore>, committer: Committer) {
+  constructor(
+    parts: LogParts<WritableStore>,
+    committer: Committer,
+    gate: Pick<UploadGate<never>, 'sizeBytes' | 'advance'>,
+  ) {
     this.#parts = parts
     this.#committer = committer
     this.#interval = new UploadInterval(parts.options.uploadIntervalMs, parts.store.host?.bucket)
     this.backlog = new UploadBacklog(
-      () => this.#openBytes + this.#sealedBytes,
+      () => gate.sizeBytes + this.#openBytes + this.#sealedBytes,
       this.#interval,
       parts.store.host?.bucket,
     )
-    this.uploads = new OpenUploads(parts, this.backlog)
+    this.uploads = new OpenUploads(parts, this.backlog, () => gate.advance())
+  }
+
+  get hasRoom(): boolean {
+    return this.#openBytes + this.#sealedBytes < this.backlog.roomBytes
   }
 
   add(entry: Entry): void {
@@ -87,12 +96,13 @@ export class Uploader {
     const objectBytes = this.#isSharing ? this.#openBytes : section.sizeBytes
     const objectBytesMax = Math.min(options.objectBytesMax, this.backlog.objectBytes)
     if (objectBytes < objectBytesMax && section.entries.length < BATCHES_MAX) {
-      this.#timer ??= clock.setTimeout(() => void this.#endInterval(), this.#interval.ms)
+      this.#timer ??= clock.setTimeout(() => void this.endInterval(), this.#interval.ms)
     } else if (this.#isSharing) this.sealAll()
     else this.#seal([section])
   }
 
-  async #endInterval(): Promise<void> {
+  /** Seals the open sections, as soon as their upload would not only wait. */
+  async endInterval(): Promise<void> {
     if (this.#isHeld) return
     this.#isHeld = true
     while (this.#mustWait) await this.uploads.ended.wait()

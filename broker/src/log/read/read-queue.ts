@@ -14,6 +14,8 @@
  *  5. A consumer that pauses returns to its old position, once for each GET (reservations.ts).
  *  6. Upkeep has places of its own. Beyond them, it reads only while consumers leave room.
  *  7. Nothing is read ahead while three quarters of the places are spoken for.
+ *  8. Beyond their quarter, backlogs send only what the link carries in WAVE_MS. GETs share it
+ *     evenly, so more would all end late, and no place would be free for a further consumer.
  *
  * No rank helps against GETs that were sent: they share the I/O threads and the link with that of a
  * new record, and a burst of them opens a connection each. So while new records are expected, later
@@ -43,6 +45,9 @@ const GROWTH = 8
 const RECOVERY_MS = 5000
 /** These leave one GET. The count has no times, so more would slow a replay long after a burst. */
 const HALVINGS_MAX = 7
+const WAVE_MS = 10_000
+/** So few bytes fill no link, however slow their GETs are. */
+const WAVE_BYTES_MIN = 1024 * 1024
 
 export type Turn = Pick<Piece, 'sizeBytes' | 'rank' | 'sinceMs'>
 
@@ -67,6 +72,9 @@ export class ReadQueue<T extends Turn> {
   #wanted = 0
   /** The first extents that have begun in a row while an older, later one waited. */
   #passes = 0
+  /** The bytes of the backlogs' GETs that are under way, and those that fit WAVE_MS. */
+  #sentBytes = 0
+  #waveBytes = Number.POSITIVE_INFINITY
   #window = 0
   #widenedAtMs = Number.NEGATIVE_INFINITY
   #expectedUntilMs = Number.NEGATIVE_INFINITY
@@ -183,7 +191,8 @@ export class ReadQueue<T extends Turn> {
   /** The caller begins a turn of the result's rank. */
   #nextOfBacklogs(): Rank | undefined {
     const places = this.#places
-    const placesMax = Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
+    const isLinkFull = this.#sentBytes >= this.#waveBytes
+    const placesMax = Math.max(isLinkFull ? 0 : PLACES - places.new, BACKLOG_PLACES_MIN)
     if (places.first + places.later >= Math.min(placesMax, this.#unthrottled())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
@@ -211,14 +220,24 @@ export class ReadQueue<T extends Turn> {
     const passes = rank === 'new' || (rank === 'first' && this.#places.first < PASSING_PLACES)
     this.#places[rank] += places
     this.grow(turn, sizeBytes + PIECE_BYTES)
+    if (rank !== 'new') this.#sentBytes += sizeBytes
+    const [sentAtMs, loadBytes] = [clock.monotonicMs(), this.#sentBytes]
     await this.#send(turn, passes ? 'read' : 'backlog')
     if (rank !== 'new') {
+      this.#sentBytes -= sizeBytes
+      this.#measure(loadBytes, clock.monotonicMs() - sentAtMs)
       this.#window = Math.min(PLACES_AHEAD, this.#window + (GROWTH - 1) * places)
       this.#widenedAtMs = clock.monotonicMs()
     }
     this.#wanted -= places
     this.#places[rank] -= places
     this.#admit()
+  }
+
+  /** A quick GET lowers no limit, because its time may be only the bucket's latency. */
+  #measure(loadBytes: number, tookMs: number): void {
+    const carriedBytes = (loadBytes * WAVE_MS) / Math.max(1, tookMs)
+    this.#waveBytes = Math.max(carriedBytes, tookMs > WAVE_MS ? WAVE_BYTES_MIN : this.#waveBytes)
   }
 }
 

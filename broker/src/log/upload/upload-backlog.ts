@@ -10,6 +10,8 @@
  *  2. An overload lasts while batches are refused. Their retries would refill the backlog at once.
  *  3. The limits leave room for the bucket's latency. Otherwise each cut of the backlog would lower
  *     the measured rate, and so cause the next cut.
+ *  4. The window has the bytes that the link is proven to carry within the high mark. A quick upload
+ *     never narrows it, because its time may be only the bucket's latency.
  */
 import type { BucketLoad } from 'waymark'
 import { clock } from 'waymark/internal'
@@ -43,6 +45,8 @@ const DOUBLING = 1 / 10
 const PRESSURE_MAX = 64
 /** So few bytes are no overload, and the time of their upload is the bucket's latency. */
 const LIGHT_BYTES = 1024 * 1024
+/** The window of a link that has proven nothing. */
+const WINDOW_BYTES_MIN = 2 * 1024 * 1024
 
 /** The time after which a request's client gives up. */
 export function patienceOf(timeoutMs: number | undefined): number {
@@ -61,8 +65,10 @@ export class UploadBacklog {
   #isOverloaded = false
   #refusedAt = 0
   #uploadingBytes = 0
-  /** The integral of #uploadingBytes over time, until #changedAt. */
+  #uploadCount = 0
+  /** The integrals of these two over time, until #changedAt. */
   #byteMs = 0
+  #countMs = 0
   #changedAt = 0
   /** When an upload last ended, or one began on an idle link. */
   #movedAt = 0
@@ -75,6 +81,8 @@ export class UploadBacklog {
   /** Follows the quickest recent uploads. */
   #usualMs: number | undefined
   #latencyMs = 0
+  /** The link carries at least so many bytes in a millisecond. */
+  #provenRate = 0
 
   /** @param waitingBytes gives the bytes that are accepted, and whose upload has not begun */
   constructor(waitingBytes: () => number, interval: { readonly ms: number }, bucket?: BucketLoad) {
@@ -128,6 +136,11 @@ export class UploadBacklog {
     return this.#uploadingBytes >= this.objectBytes + this.rate * this.#latencyMs
   }
 
+  /** The bytes that the window has left for further uploads. It may be negative. */
+  get roomBytes(): number {
+    return Math.max(WINDOW_BYTES_MIN, this.#provenRate * this.#highMs) - this.#uploadingBytes
+  }
+
   /** In an overload, the bytes above the low mark. */
   get excessBytes(): number {
     return this.#isOverloaded ? Math.max(0, this.#sizeBytes - this.rate * this.#lowMs) : 0
@@ -152,15 +165,20 @@ export class UploadBacklog {
 
   /** An upload goes to the store. @returns the function to call at its end */
   begin(sizeBytes: number): (isStored: boolean) => void {
-    const begunAt = this.#add(sizeBytes)
-    const byteMs = this.#byteMs
+    const begunAt = this.#add(1, sizeBytes)
+    const [byteMs, countMs] = [this.#byteMs, this.#countMs]
     if (this.#uploadingBytes === sizeBytes) this.#movedAt = begunAt
     return isStored => {
-      const now = this.#add(-sizeBytes)
+      const now = this.#add(-1, -sizeBytes)
       const tookMs = now - begunAt
       this.#movedAt = now
       this.endedBytes += sizeBytes
-      if (isStored && tookMs > 0) this.#measure(sizeBytes, tookMs, (this.#byteMs - byteMs) / tookMs)
+      if (isStored && tookMs > 0) {
+        const loadBytes = (this.#byteMs - byteMs) / tookMs
+        this.#measure(sizeBytes, tookMs, loadBytes)
+        // Uploads share the link evenly, so a small one proves little about large ones beside it.
+        this.#prove(Math.min(loadBytes, (sizeBytes * (this.#countMs - countMs)) / tookMs), tookMs)
+      }
       if (!this.#isOverloaded && (!this.#stands(now) || this.#sizeBytes === 0)) {
         this.#durations = 0
         this.#loads = 0
@@ -178,11 +196,21 @@ export class UploadBacklog {
     return Math.min(LOW_MAX * this.#timeoutMs, Math.max(LOW_MIN * this.#timeoutMs, neededMs))
   }
 
+  get #highMs(): number {
+    return this.#lowMs + SPAN * this.#timeoutMs
+  }
+
+  get #onsetMs(): number {
+    return Math.max(ONSET * this.#timeoutMs, this.#highMs)
+  }
+
   /** @returns the present time */
-  #add(sizeBytes: number): number {
+  #add(count: number, sizeBytes: number): number {
     const now = clock.monotonicMs()
     this.#byteMs += this.#uploadingBytes * (now - this.#changedAt)
+    this.#countMs += this.#uploadCount * (now - this.#changedAt)
     this.#changedAt = now
+    this.#uploadCount += count
     this.#uploadingBytes += sizeBytes
     return now
   }
@@ -194,6 +222,11 @@ export class UploadBacklog {
     this.#loads = kept * this.#loads + sizeBytes * loadBytes
     this.#usualMs = Math.min(tookMs, 1.01 * (this.#usualMs ?? tookMs))
     this.#latencyMs = loadBytes <= LIGHT_BYTES ? tookMs : Math.min(tookMs, this.#latencyMs)
+  }
+
+  #prove(movedBytes: number, tookMs: number): void {
+    const rate = movedBytes / tookMs
+    this.#provenRate = tookMs > this.#onsetMs ? rate : Math.max(rate, this.#provenRate)
   }
 
   #stands(now: number): boolean {
@@ -211,8 +244,7 @@ export class UploadBacklog {
       this.#markedAt = now
     }
     if (!this.#isOverloaded && (sizeBytes <= LIGHT_BYTES || !this.#stands(now))) return
-    const onsetMs = Math.max(ONSET * this.#timeoutMs, this.#lowMs + SPAN * this.#timeoutMs)
-    if (this.waitMs > onsetMs) this.onRefused()
+    if (this.waitMs > this.#onsetMs) this.onRefused()
     else if (now - this.#refusedAt > CALM * this.#timeoutMs) this.#isOverloaded = false
   }
 }
