@@ -5,8 +5,8 @@ export interface LeaderlessLogOptions {
   /**
    * How long batches gather before their upload. An interval with batches costs one PUT if the
    * store has `sharedObjects`, and otherwise one for each of their shards. It lasts longer while
-   * the bucket throttles puts, or the store has no place for another. It ends early if more has
-   * gathered than the link is known to carry, which is 2 MiB in a new log. Default 250.
+   * the bucket throttles puts, or the store has no place for another. A burst beyond the link's
+   * known capacity ends it early. Default 250.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */

@@ -204,7 +204,7 @@ export class Logs {
   }
 
   /** The part of the uploads that refuses batches in an overload. */
-  get admission(): Pick<Uploads, 'shedder' | 'admittedBytes'> {
+  get admission(): Pick<Uploads, 'shedder' | 'admittedBytes' | 'upkeepBytesMax'> {
     return this.#uploads
   }
 

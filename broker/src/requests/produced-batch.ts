@@ -13,14 +13,10 @@ import { PENDING_BATCH_BYTES_MAX } from '../log/pending/pending-log.ts'
 import type { Claim } from '../log/state/admission.ts'
 import type { Entry } from '../log/upload/fair-queue.ts'
 import { type Offer, SHED } from '../log/upload/shedder.ts'
-import { patienceOf } from '../log/upload/upload-backlog.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Client } from './context.ts'
-
-/** A batch may queue for this part of its request's timeout. The rest is for its upload. */
-const QUEUE_TIME = 1 / 2
 
 export class ProducedBatch implements Entry<number> {
   readonly sizeBytes: number
@@ -67,7 +63,7 @@ export class ProducedBatch implements Entry<number> {
     const isShedding = shedder.isShedding(timeoutMs)
     const onResult = isShedding ? shedder.admit(this.#offer, needsRoom) : undefined
     if (isShedding && onResult === undefined) return Promise.reject(SHED)
-    this.expiresAt = clock.monotonicMs() + QUEUE_TIME * patienceOf(timeoutMs)
+    this.expiresAt = clock.monotonicMs() + shedder.queueMs(timeoutMs)
     this.#countedBytes = needsRoom ? this.sizeBytes : 0
     admission.admittedBytes += this.#countedBytes
     const result = queue.add(this.#connection, this)

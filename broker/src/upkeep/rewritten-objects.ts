@@ -34,8 +34,12 @@ export function batchBytesOf(object: ListedObject): number {
   return isRewritten(object) ? object.dataBytes : object.footerPosition
 }
 
-/** Shares extents out among objects. Sorted by partition, neighbours can be read by one GET. */
-export function layOut(extents: readonly WrittenExtent[]): Body[] {
+/**
+ * Shares extents out among objects. Sorted by partition, neighbours can be read by one GET.
+ * @param bytesMax a lower limit than usual for objects with several extents
+ */
+export function layOut(extents: readonly WrittenExtent[], bytesMax = Infinity): Body[] {
+  const sharedBytesMax = Math.min(SHARED_BYTES_MAX, bytesMax)
   const bodies: Body[] = []
   const begin = (): Body => {
     bodies.push({ extents: [], pieces: [], footerPosition: 0, sizeBytes: 0 })
@@ -50,7 +54,7 @@ export function layOut(extents: readonly WrittenExtent[]): Body[] {
     const nth = placed.get(key) ?? 0
     const isLone = sizeBytes >= LONE_BYTES_MIN
     if (!isLone) {
-      const hasRoom = nth < open.length && open[nth].footerPosition + sizeBytes <= SHARED_BYTES_MAX
+      const hasRoom = nth < open.length && open[nth].footerPosition + sizeBytes <= sharedBytesMax
       if (!hasRoom) open[nth] = begin()
       placed.set(key, nth + 1)
     }

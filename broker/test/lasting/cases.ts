@@ -98,10 +98,10 @@ const CASES = {
   },
   // Healthy loads. A batch of the far bucket waits for one interval and one PUT.
   far: { scenario: FAR, most: { ...UNREFUSED, p50Ms: 1000, maxMs: 1100 } },
-  // A log that has proven nothing yet loses the time of one PUT.
+  // A broker whose link has proven nothing yet loses the time of one PUT.
   'far-start': {
     scenario: { ...FAR, producers: 40, batchBytes: 25_000, offerMBs: 10, warmS: 0, loadS: 4 },
-    most: { ...UNREFUSED, p50Ms: 1100, maxMs: 1900 },
+    most: { ...UNREFUSED, p50Ms: 1100, maxMs: 2000 },
   },
   'far-round': {
     scenario: { ...FAR, ...CRUMBS, warmS: 5, loadS: 30 },

@@ -11,7 +11,7 @@ import { expectCase } from './verdict.ts'
 
 test('a far bucket delays a batch by one PUT', () => expectCase('far', 'log', 'own'))
 
-test('a new log takes a heavy load to a far bucket', () => expectCase('far-start', 'log'))
+test('a first heavy load reaches a far bucket', () => expectCase('far-start', 'log', 'own'))
 
 test('maintenance keeps its pace on a far bucket', () => expectCase('far-round', 'log', 'own'))
 

@@ -11,7 +11,7 @@ test('the log keeps the rate of a thin link', () => expectCase('thin-link', 'log
 
 test('the broker keeps the rate of a thin link', () => expectCase('thin-link-plain', 'own'))
 
-test('no request of a sudden overload times out', () => expectCase('flood', 'log'))
+test('no request of a sudden overload times out', () => expectCase('flood', 'log', 'own'))
 
 test('a bucket that throttles gets larger objects', () => expectCase('slow-down', 'log', 'own'))
 

@@ -10,10 +10,13 @@ import { runSeeds, seedCount } from '../../../test/support/seeds.ts'
 import { drawCase } from './seeded.ts'
 import { expectBounds } from './verdict.ts'
 
+/** Only a release has the time for these seeds, which have found faults too. */
+const RARE_FAULTS = [5012, 5033, 5034, 5048, 5060, 5070, 5089, 6014, 7064]
+
 test('all who share a full link make progress', () =>
   runSeeds({
     count: seedCount('LASTING_SEEDS', 15),
-    failedBefore: [590536581, 918010731],
+    failedBefore: [590536581, 918010731, ...(process.env.WAYMARK_ALL_SEEDS ? RARE_FAULTS : [])],
     least: { refusing: 0.2, throttled: 0.1, closed: 0.2 },
     async run(seed) {
       const figures = await expectBounds(drawCase(seed), String(seed))

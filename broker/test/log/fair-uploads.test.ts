@@ -209,7 +209,8 @@ for (const latencyMs of [80, 250]) {
 
 test('the window opens at once if a large upload takes as long as a small one', async context => {
   const { run, scene } = sceneOf(context, { megabytes: 1e6, latencyMs: 250 })
-  await run(scene.produce({}, 0, TINY))
+  // The second batch proves that the link can carry a large object at all.
+  for (const bytes of [TINY, LARGE]) await run(scene.produce({}, 0, bytes))
   const sender = scene.greedy(140)
   await run(sleep(600))
   assert.ok(sender.sizeBytes >= 8 * OBJECT_BYTES, `${sender.sizeBytes} bytes`)

@@ -87,7 +87,7 @@ test('new records and first extents pass the backlog of another fetch', TIMEOUT,
 })
 
 /** Reads of a whole place each. */
-function heldPlaces(room?: Room, bucket?: { throttledPuts: number }) {
+function newPlaces(room?: Room, bucket?: { throttledPuts: number }) {
   const begun: { turn: Turn; rank: Rank; priority: Priority; end(): void }[] = []
   const places = new ReadQueue(
     (turn, priority) => new Promise(end => begun.push({ turn, rank: turn.rank, priority, end })),
@@ -101,15 +101,26 @@ function heldPlaces(room?: Room, bucket?: { throttledPuts: number }) {
   return { places, begun, run }
 }
 
-test('backlogs keep a quarter of the places beside any number of new records', () => {
-  const { begun, run } = heldPlaces()
+/** The same, after a GET that has shown the link to be wide. */
+async function heldPlaces(...settings: Parameters<typeof newPlaces>) {
+  const scene = newPlaces(...settings)
+  scene.run('new', 1, 1e6 * MIB)
+  const [{ turn, end }] = scene.begun.splice(0)
+  end()
+  scene.places.leave(turn)
+  await nextTurn()
+  return scene
+}
+
+test('backlogs keep a quarter of the places beside any number of new records', async () => {
+  const { begun, run } = await heldPlaces()
   run('new', 100)
   run('later', 100)
   assert.deepEqual([begun.length, begun.filter(({ rank }) => rank === 'later').length], [20, 4])
 })
 
 test('first extents let each ninth place go to a later one', async () => {
-  const { begun, run } = heldPlaces()
+  const { begun, run } = await heldPlaces()
   run('later', 100)
   run('first', 100)
   for (let i = 0; i < 18; i++) {
@@ -126,16 +137,16 @@ test('first extents let each ninth place go to a later one', async () => {
   assert.equal(begun.filter(({ priority }) => priority === 'read').length, 2)
 })
 
-test('first extents that pass leave half of the bytes to the oldest fetch', () => {
-  const { places, begun, run } = heldPlaces({ newBytes: MIB, backlogBytes: 8 * MIB })
+test('first extents that pass leave half of the bytes to the oldest fetch', async () => {
+  const { places, begun, run } = await heldPlaces({ newBytes: MIB, backlogBytes: 8 * MIB })
   run('later', 100)
   run('first', 100)
   for (const { turn } of begun.splice(0)) places.leave(turn)
   assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'ffffllll')
 })
 
-test('new records have their own bytes, and borrow those that no backlog can use', () => {
-  const { places, begun, run } = heldPlaces({ newBytes: 2 * MIB, backlogBytes: 4 * MIB })
+test('new records have their own bytes, and borrow those that no backlog can use', async () => {
+  const { places, begun, run } = await heldPlaces({ newBytes: 2 * MIB, backlogBytes: 4 * MIB })
   run('new', 100)
   run('later', 2)
   assert.equal(begun.length, 6)
@@ -145,7 +156,7 @@ test('new records have their own bytes, and borrow those that no backlog can use
 
 test('beside consumers of new records a backlog starts slowly, and leaves a quarter', async t => {
   mockClock(t)
-  const { places, begun, run } = heldPlaces()
+  const { places, begun, run } = await heldPlaces()
   const tripsOf = async (count: number): Promise<number[]> => {
     run('later', count, 100)
     const trips: number[] = []
@@ -168,7 +179,7 @@ test('beside consumers of new records a backlog starts slowly, and leaves a quar
 test('backlogs give way while the bucket throttles puts, and recover', async t => {
   mockClock(t)
   const bucket = { throttledPuts: 0 }
-  const { begun, run } = heldPlaces(undefined, bucket)
+  const { begun, run } = await heldPlaces(undefined, bucket)
   run('later', 1000, 100)
   const tripAfter = async (throttledPuts: number, delayMs: number): Promise<number> => {
     bucket.throttledPuts += throttledPuts
@@ -182,9 +193,9 @@ test('backlogs give way while the bucket throttles puts, and recover', async t =
   assert.equal(await tripAfter(1000, 60_000), 128, 'a burst long ago')
 })
 
-test('a thin link gets the GETs of ten seconds, and a far bucket all', async t => {
+test('a thin link gets the GETs of twelve seconds, and a far bucket all', async t => {
   mockClock(t)
-  const { begun, run } = heldPlaces()
+  const { begun, run } = await heldPlaces()
   run('later', 2000, 100_000)
   const tripAfter = async (delayMs: number): Promise<number> => {
     t.mock.timers.tick(delayMs)
@@ -192,9 +203,48 @@ test('a thin link gets the GETs of ten seconds, and a far bucket all', async t =
     await nextTurn()
     return begun.length
   }
-  assert.deepEqual([await tripAfter(3000), await tripAfter(20_000)], [128, 64])
-  assert.equal(await tripAfter(200_000), 32, 'backlogs keep their quarter')
-  assert.deepEqual([await tripAfter(5000), await tripAfter(800)], [64, 128])
+  assert.deepEqual([await tripAfter(3000), await tripAfter(24_000)], [128, 64])
+  assert.equal(await tripAfter(200_000), 16, 'backlogs keep two places')
+  assert.deepEqual([await tripAfter(6000), await tripAfter(800)], [32, 128])
+})
+
+test('the first GETs are few, until one of them has ended', async t => {
+  mockClock(t)
+  const { begun, run } = newPlaces()
+  run('new', 100)
+  run('later', 100)
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'nnnnll')
+  t.mock.timers.tick(100)
+  begun[0].end()
+  await nextTurn()
+  assert.equal(begun.length, 1 + 16 + 4)
+})
+
+test('a piece that becomes new waits behind the new records that came before', async t => {
+  mockClock(t)
+  const { places, begun, run } = await heldPlaces()
+  const old: Turn = { rank: 'later', sizeBytes: MIB, sinceMs: -1 }
+  run('later', 16)
+  places.enter(old)
+  run('new', 17)
+  t.mock.timers.tick(1000)
+  places.raise(old, 'new')
+  for (const { end } of begun.splice(0).slice(16)) end()
+  await nextTurn()
+  assert.deepEqual(
+    begun.map(({ turn }) => turn === old),
+    [false, true],
+  )
+})
+
+test('on a thin link, only the first bytes of a fetch are new', () => {
+  const gets = { later: Infinity, first: Infinity }
+  const limits = { sizeBytes: Infinity, newBytes: 0, gets, newPlaces: 12 }
+  const attempt = new Attempt(limits, { urgentBytes: newPlaces().places.urgentBytes })
+  assert.deepEqual(
+    [attempt.spend(MIB, true, true), attempt.spend(MIB, true, true)],
+    ['new', 'first'],
+  )
 })
 
 test('a wide fetch fills no urgent rank', () => {

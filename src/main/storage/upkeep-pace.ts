@@ -189,7 +189,9 @@ export class UpkeepPace {
     this.#seenThrottled = throttled
     const isLate = this.#isOverloaded || (this.#areClientsLate && !this.#isCalm)
     this.#adaptGap(isThrottled && this.#window <= places)
-    const mustRest = isLate && this.#window <= LATE_PLACES
+    // A throttled transfer has spent its time in pauses, and not on the link.
+    const hasPaused = isThrottled && this.#strain.isThrottling
+    const mustRest = isLate && !hasPaused && this.#window <= LATE_PLACES
     const ownMs = mustRest ? Math.min(REST_MS_MAX, REST_RATIO * (nowMs - begunAtMs)) : 0
     const gapMs = Math.min(this.#gapMs, GAP_CLIENTS_MAX * this.#strain.clientGapMs)
     const untilMs = nowMs + Math.max(ownMs, gapMs)

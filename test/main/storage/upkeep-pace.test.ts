@@ -215,6 +215,21 @@ test('puts keep to their least rate while a broker refuses writes, and no longer
   assert.equal(await scene.run(scene.upkeep(6, MIB)), 2 * 1000)
 })
 
+test('the pauses of a throttled transfer cause no rest', async t => {
+  const scene = new Scene(t, 'put')
+  scene.latencyMs = () => 5000
+  const straining = async (): Promise<void> => {
+    for (let i = 0; i < 100; i++) {
+      scene.signs.noteOverload()
+      scene.signs.noteThrottled()
+      await sleep(1000)
+    }
+  }
+  void straining()
+  const tookMs = await scene.run(scene.upkeep(4, MIB))
+  assert.ok(tookMs <= 4 * (5000 + 1000), `${tookMs} ms`)
+})
+
 test('a transfer that hangs does not stop the others', async t => {
   const scene = new Scene(t, 'put')
   void scene.clients(1000, 10)

@@ -44,9 +44,16 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
   {
     rule: 'replays leave a thin link no more GETs than it soon carries',
     file: 'broker/src/log/read/read-queue.ts',
-    find: 'isLinkFull ? 0 : ',
-    replacement: '',
-    test: ['broker/test/log/read-ranks.test.ts', 'a thin link gets the GETs of ten seconds'],
+    find: 'this.#sentBytes.all >= this.#waveBytes',
+    replacement: 'this.#waveBytes < 0',
+    test: ['broker/test/log/read-ranks.test.ts', 'a thin link gets the GETs of twelve seconds'],
+  },
+  {
+    rule: 'upkeep does not rest for the pauses of a throttled transfer',
+    file: 'src/main/storage/upkeep-pace.ts',
+    find: 'isThrottled && this.#strain.isThrottling',
+    replacement: 'isThrottled && !isThrottled',
+    test: ['test/main/storage/upkeep-pace.test.ts', 'the pauses of a throttled transfer'],
   },
   {
     rule: 'the interval of uploads grows while the bucket throttles',

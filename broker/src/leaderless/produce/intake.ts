@@ -31,8 +31,6 @@ import { type Entry, Uploader } from './uploader.ts'
 const ENTRY_BYTES = 1024
 /** Node's own pool serves smaller buffers faster. */
 const POOLED_BYTES_MAX = 4096
-/** A batch may wait at the gate for this part of the clients' timeout. The rest is for its upload. */
-const GATE_TIME = 1 / 3
 
 interface Received extends Entry, Pick<Unchecked, 'limits'>, Pick<Gated, 'expiresAt'> {
   readonly client: string | undefined
@@ -251,7 +249,8 @@ export class Intake {
     const { counts } = this.#parts.observer
     const begunAt = clock.monotonicMs()
     const { recordCount } = batch
-    const { timeoutMs } = this.#uploader.backlog
+    // Only the gate's first batch is watched, so all get the time of the shortest timeout.
+    const queueMs = this.#shedder.queueMs(this.#uploader.backlog.timeoutMs)
     let resolve: (result: ProduceResult | Promise<ProduceResult>) => void
     const entry: Received = {
       route,
@@ -259,7 +258,7 @@ export class Intake {
       limits,
       client,
       state: 'unchecked',
-      expiresAt: maySendAgain ? begunAt + GATE_TIME * timeoutMs : Number.POSITIVE_INFINITY,
+      expiresAt: maySendAgain ? begunAt + queueMs : Number.POSITIVE_INFINITY,
       sizeBytes: batch.bytes.length,
       producerId: batch.producerId,
       arrival: this.#sequences.mark,

@@ -50,6 +50,8 @@ export interface AttemptOptions {
   readonly previous?: Iterable<Piece>
   /** A GET that has taken longer is not waited for. */
   readonly patienceMs?: number
+  /** Beyond these bytes, new records are ranked as a backlog too. A thin link has few. */
+  readonly urgentBytes?: number
 }
 
 export class Attempt {
@@ -65,13 +67,16 @@ export class Attempt {
   isAtLimit = false
   readonly #previous = new Map<string, Piece>()
   readonly #limits: GetLimits
+  readonly #urgentBytes: number
   readonly #spent = { gets: 0, sizeBytes: 0, newBytes: 0, newPlaces: 0, firstPlaces: 0 }
 
-  constructor(limits: GetLimits, { signal, previous, patienceMs }: AttemptOptions) {
+  constructor(limits: GetLimits, options: AttemptOptions) {
+    const { signal, previous, patienceMs, urgentBytes = Infinity } = options
     for (const piece of previous ?? []) {
       if (this.failedIn(piece.objectId) === undefined) this.#previous.set(piece.objectId, piece)
     }
     this.#limits = limits
+    this.#urgentBytes = Math.min(urgentBytes, limits.sizeBytes / 2)
     this.signal = signal ?? NEVER
     this.patienceMs = patienceMs ?? PATIENCE_MS
   }
@@ -93,7 +98,7 @@ export class Attempt {
   /** Counts a GET. @returns its rank */
   spend(sizeBytes: number, isNew: boolean, isFirst: boolean): Rank {
     const [limits, spent] = [this.#limits, this.#spent]
-    const mayBeNew = spent.newPlaces < limits.newPlaces && spent.newBytes < limits.sizeBytes / 2
+    const mayBeNew = spent.newPlaces < limits.newPlaces && spent.newBytes < this.#urgentBytes
     spent.gets++
     spent.sizeBytes += sizeBytes
     if (isNew) spent.newBytes += sizeBytes

@@ -37,7 +37,7 @@ export class ExtentLoader {
   }
 
   newAttempt(options: AttemptOptions = {}): Attempt {
-    return new Attempt(this.#limits, options)
+    return new Attempt(this.#limits, { ...options, urgentBytes: this.cache.queue.urgentBytes })
   }
 
   /** Gives the extents their pieces, which the caller then holds. @returns those to wait for */

@@ -14,8 +14,8 @@
  *  5. A consumer that pauses returns to its old position, once for each GET (reservations.ts).
  *  6. Upkeep has places of its own. Beyond them, it reads only while consumers leave room.
  *  7. Nothing is read ahead while three quarters of the places are spoken for.
- *  8. Beyond their quarter, backlogs send only what the link carries in WAVE_MS. GETs share it
- *     evenly, so more would all end late, and no place would be free for a further consumer.
+ *  8. A link with the GETs of WAVE_MS under way is full, and leaves new records and backlogs two
+ *     places each. GETs share it evenly, so more would all end late, and keep their places.
  *
  * No rank helps against GETs that were sent: they share the I/O threads and the link with that of a
  * new record, and a burst of them opens a connection each. So while new records are expected, later
@@ -30,6 +30,7 @@ import { isBefore, type Rank } from './read-rank.ts'
 const PLACES = 16
 const PLACES_AHEAD = 12
 const BACKLOG_PLACES_MIN = 4
+const FULL_LINK_PLACES = 2
 /** A place reads 1 MiB in a round trip, so these carry over 100 MB/s from a bucket 50 ms away. */
 const UPKEEP_PLACES_MIN = 8
 const PASSES_MAX = 8
@@ -45,7 +46,9 @@ const GROWTH = 8
 const RECOVERY_MS = 5000
 /** These leave one GET. The count has no times, so more would slow a replay long after a burst. */
 const HALVINGS_MAX = 7
-const WAVE_MS = 10_000
+const WAVE_MS = 12_000
+/** The limit until the first GET has ended. */
+const FIRST_WAVE_BYTES = 4 * 1024 * 1024
 /** So few bytes fill no link, however slow their GETs are. */
 const WAVE_BYTES_MIN = 1024 * 1024
 
@@ -72,9 +75,9 @@ export class ReadQueue<T extends Turn> {
   #wanted = 0
   /** The first extents that have begun in a row while an older, later one waited. */
   #passes = 0
-  /** The bytes of the backlogs' GETs that are under way, and those that fit WAVE_MS. */
-  #sentBytes = 0
-  #waveBytes = Number.POSITIVE_INFINITY
+  /** The bytes of the consumers' GETs that are under way, and those that fit WAVE_MS. */
+  readonly #sentBytes = { new: 0, all: 0 }
+  #waveBytes = FIRST_WAVE_BYTES
   #window = 0
   #widenedAtMs = Number.NEGATIVE_INFINITY
   #expectedUntilMs = Number.NEGATIVE_INFINITY
@@ -102,6 +105,11 @@ export class ReadQueue<T extends Turn> {
     return this.#wanted < PLACES_AHEAD && hasBytes(this.backlogs) && !this.#isClosed
   }
 
+  /** So many bytes of one fetch may have the rank of new records, and so delay other consumers'. */
+  get urgentBytes(): number {
+    return this.#waveBytes / 4
+  }
+
   /** A consumer is at the end of logs whose new records come from the bucket. */
   expectNewRecords(): void {
     this.#expectedUntilMs = clock.monotonicMs() + EXPECTED_MS
@@ -121,6 +129,8 @@ export class ReadQueue<T extends Turn> {
   raise(turn: T, rank: Rank): void {
     if (!isBefore(rank, turn.rank) || !this.#withdraw(turn)) return
     turn.rank = rank
+    // A fetch whose pieces become new one by one would otherwise stay ahead of all later ones.
+    if (rank === 'new') turn.sinceMs = clock.monotonicMs()
     this.enter(turn)
   }
 
@@ -182,7 +192,8 @@ export class ReadQueue<T extends Turn> {
   }
 
   #nextRank(): Rank | undefined {
-    const hasNew = this.#lines.new.length > 0 && this.#places.new < PLACES
+    const newPlacesMax = this.#sentBytes.new < this.#waveBytes ? PLACES : FULL_LINK_PLACES
+    const hasNew = this.#lines.new.length > 0 && this.#places.new < newPlacesMax
     if (hasNew && hasBytes(this.newRecords)) return 'new'
     if (!hasBytes(this.backlogs)) return undefined
     return this.#nextOfBacklogs() ?? (hasNew ? 'new' : undefined)
@@ -191,8 +202,10 @@ export class ReadQueue<T extends Turn> {
   /** The caller begins a turn of the result's rank. */
   #nextOfBacklogs(): Rank | undefined {
     const places = this.#places
-    const isLinkFull = this.#sentBytes >= this.#waveBytes
-    const placesMax = Math.max(isLinkFull ? 0 : PLACES - places.new, BACKLOG_PLACES_MIN)
+    const isLinkFull = this.#sentBytes.all >= this.#waveBytes
+    const placesMax = isLinkFull
+      ? FULL_LINK_PLACES
+      : Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
     if (places.first + places.later >= Math.min(placesMax, this.#unthrottled())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
@@ -220,18 +233,23 @@ export class ReadQueue<T extends Turn> {
     const passes = rank === 'new' || (rank === 'first' && this.#places.first < PASSING_PLACES)
     this.#places[rank] += places
     this.grow(turn, sizeBytes + PIECE_BYTES)
-    if (rank !== 'new') this.#sentBytes += sizeBytes
-    const [sentAtMs, loadBytes] = [clock.monotonicMs(), this.#sentBytes]
+    this.#countSent(rank, sizeBytes)
+    const [sentAtMs, loadBytes] = [clock.monotonicMs(), this.#sentBytes.all]
     await this.#send(turn, passes ? 'read' : 'backlog')
+    this.#countSent(rank, -sizeBytes)
+    this.#measure(loadBytes, clock.monotonicMs() - sentAtMs)
     if (rank !== 'new') {
-      this.#sentBytes -= sizeBytes
-      this.#measure(loadBytes, clock.monotonicMs() - sentAtMs)
       this.#window = Math.min(PLACES_AHEAD, this.#window + (GROWTH - 1) * places)
       this.#widenedAtMs = clock.monotonicMs()
     }
     this.#wanted -= places
     this.#places[rank] -= places
     this.#admit()
+  }
+
+  #countSent(rank: Rank, sizeBytes: number): void {
+    this.#sentBytes.all += sizeBytes
+    if (rank === 'new') this.#sentBytes.new += sizeBytes
   }
 
   /** A quick GET lowers no limit, because its time may be only the bucket's latency. */

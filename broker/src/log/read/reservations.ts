@@ -14,6 +14,7 @@
  */
 import { clock, type Timer } from 'waymark/internal'
 import type { ObjectRange, Piece } from './piece.ts'
+import type { Rank } from './read-rank.ts'
 
 /** A GET that was not sent is cheap to ask for again, so it expires sooner. */
 const QUEUED_MS = 3000
@@ -34,6 +35,7 @@ interface Lost extends Omit<ObjectRange, 'objectId'> {
   readonly atMs: number
   /** See Piece. It is infinite if the GET has had its turn. */
   readonly sinceMs: number
+  readonly rank: Rank
 }
 
 export class Reservations {
@@ -68,12 +70,13 @@ export class Reservations {
       lost => lost.position < position + sizeBytes && position < lost.position + lost.sizeBytes,
     )
     if (index < 0) return
-    const [{ atMs, sinceMs }] = all.splice(index, 1)
+    const [{ atMs, sinceMs, rank }] = all.splice(index, 1)
     this.#lostCount--
     if (all.length === 0) this.#lost.delete(objectId)
     if (askedAtMs - atMs > PAUSE_MS_MAX) return
     piece.pauseMs = askedAtMs - atMs
-    piece.sinceMs = Math.min(sinceMs, askedAtMs)
+    // A position among backlogs does not count among new records.
+    if (piece.rank !== 'new' || rank === 'new') piece.sinceMs = Math.min(sinceMs, askedAtMs)
   }
 
   /** Pins an arrived piece, if it is reserved and has room. @returns whether it is pinned */
@@ -114,11 +117,11 @@ export class Reservations {
   }
 
   #remember(piece: Piece, atMs: number): void {
-    const { objectId, position, sizeBytes, state } = piece
+    const { objectId, position, sizeBytes, state, rank } = piece
     const sinceMs = state === 'queued' || state === 'cancelled' ? piece.sinceMs : Infinity
     const all = this.#lost.get(objectId) ?? []
     this.#lost.set(objectId, all)
-    all.push({ position, sizeBytes, atMs, sinceMs })
+    all.push({ position, sizeBytes, atMs, sinceMs, rank })
     if (++this.#lostCount > LOST_MAX) this.forgetLost(LOST_MAX / 2)
   }
 

@@ -44,7 +44,8 @@ class Sender {
 }
 
 export class FairQueue {
-  readonly #passingBytesMax: number
+  /** The limit of the small entries that go without room. */
+  passingBytesMax: number
   readonly #senders = new WeakMap<object, Sender>()
   /** The senders that have entries, by `dueAt`. */
   readonly #waiting: Sender[] = []
@@ -54,9 +55,8 @@ export class FairQueue {
   #isClosed = false
   #sweep: Timer | undefined
 
-  /** @param passingBytesMax the limit of the small entries that go without room */
   constructor(passingBytesMax: number) {
-    this.#passingBytesMax = passingBytesMax
+    this.passingBytesMax = passingBytesMax
   }
 
   get isEmpty(): boolean {
@@ -70,7 +70,7 @@ export class FairQueue {
     if (sender.entries.length === 0 && sender.unassignedBytes < UNASSIGNED_BYTES_MAX) {
       if (!this.#isDue && entry.hasRoom()) return this.#go(sender, entry)
       // Each gets half of what is left, so a smaller one always finds room.
-      const leftBytes = this.#passingBytesMax - this.#passingBytes
+      const leftBytes = this.passingBytesMax - this.#passingBytes
       if (sender.passingBytes + entry.sizeBytes <= leftBytes / 2) return this.#pass(sender, entry)
     }
     return this.wait(from, entry)

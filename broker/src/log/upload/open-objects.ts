@@ -88,6 +88,11 @@ export class OpenObjects {
     return this.#objects.length > 1 || this.first?.isFull === true
   }
 
+  /** The size of the first full object, or 0. */
+  get fullBytes(): number {
+    return this.#objects.find(({ isFull }) => isFull)?.sizeBytes ?? 0
+  }
+
   get hasFullAwaited(): boolean {
     return this.#objects.some(({ isFull, isAwaited }) => isFull && isAwaited)
   }

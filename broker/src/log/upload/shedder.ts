@@ -26,6 +26,8 @@ export const PLACES_MAX = 50_000
 const PAUSE = 1 / 15
 const PLACE_KEPT = 4
 const SLOWEST_AT_FIRST = 3 / 4
+/** A batch may queue for so long. The rest is for its upload, which is slower before an overload. */
+const QUEUE_TIME = { calm: 1 / 3, overloaded: 1 / 2 }
 
 /** One error serves all refusals, because a stack trace would be most of their cost. */
 export const SHED: KafkaError = new KafkaError(
@@ -84,6 +86,11 @@ export class Shedder {
     this.#slowest = undefined
     if (this.#places.size > 0) for (const place of this.#places) this.#forget(place)
     return false
+  }
+
+  /** After so long in a queue, a batch that is taken now must be refused. */
+  queueMs(timeoutMs: number | undefined): number {
+    return QUEUE_TIME[this.#backlog.isOverloaded ? 'overloaded' : 'calm'] * patienceOf(timeoutMs)
   }
 
   /**

@@ -41,7 +41,7 @@ const OBJECT_TIME = 1 / 15
 const OBJECT_BYTES_MIN = 256 * 1024
 
 /** Above the high mark, the pressure doubles with each such part of the span. */
-const DOUBLING = 1 / 10
+const DOUBLING = 2 / 5
 const PRESSURE_MAX = 64
 /** So few bytes are no overload, and the time of their upload is the bucket's latency. */
 const LIGHT_BYTES = 1024 * 1024
@@ -136,9 +136,14 @@ export class UploadBacklog {
     return this.#uploadingBytes >= this.objectBytes + this.rate * this.#latencyMs
   }
 
+  /** So many bytes may be under way without the risk of a timeout. */
+  get windowBytes(): number {
+    return Math.max(WINDOW_BYTES_MIN, this.#provenRate * this.#highMs)
+  }
+
   /** The bytes that the window has left for further uploads. It may be negative. */
   get roomBytes(): number {
-    return Math.max(WINDOW_BYTES_MIN, this.#provenRate * this.#highMs) - this.#uploadingBytes
+    return this.windowBytes - this.#uploadingBytes
   }
 
   /** In an overload, the bytes above the low mark. */

@@ -50,6 +50,8 @@ export interface CountedUpload {
 export class UploadWindow {
   /** Makes the slots smaller, for a link on which a usual object takes too long. */
   slotBytesMax: number = Number.POSITIVE_INFINITY
+  /** Limits all uploads together, also if the count was misled. */
+  bytesMax: number = Number.POSITIVE_INFINITY
   readonly #objectBytesMax: number
   readonly #users: WindowUsers
   /** So many objects may be under way. 1: the rate alone is being measured. */
@@ -90,7 +92,9 @@ export class UploadWindow {
 
   /** Whether a full object may begin. @param isIdle its shard has no upload under way */
   hasRoom(isIdle = false): boolean {
-    const slots = (this.#uploadingBytes - (isIdle ? this.#lateBytes : 0)) / this.slotBytes
+    const sizeBytes = this.#uploadingBytes - (isIdle ? this.#lateBytes : 0)
+    if (sizeBytes >= this.bytesMax) return false
+    const slots = sizeBytes / this.slotBytes
     return slots < 1 / 2 || (slots < this.#count - 1 / 2 && this.#gap === undefined)
   }
 

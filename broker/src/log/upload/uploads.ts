@@ -37,16 +37,18 @@ export class Uploads {
   admittedBytes = 0
   readonly #store: Metastore
   readonly #backlog: UploadBacklog
+  readonly #objectBytesMax: number
 
   constructor(store: Metastore, objectBytesMax: number, intervalMs = 0) {
     this.#store = store
+    this.#objectBytesMax = objectBytesMax
     this.interval = new UploadInterval(intervalMs, store.host?.bucket)
     // Awaited batches pass the unsettled ones, which are all that gathers beyond a slot.
     const waitingBytes = (): number =>
       this.admittedBytes + Math.min(this.gatheredBytes, this.window.slotBytes)
     this.#backlog = new UploadBacklog(waitingBytes, this.interval, store.host?.bucket)
     this.shedder = new Shedder(this.#backlog)
-    this.queue = new FairQueue(Math.max(PASSING_BYTES_MIN, objectBytesMax * PASSING_SHARE))
+    this.queue = new FairQueue(0)
     this.window = new UploadWindow(objectBytesMax, {
       isWaiting: () => !this.queue.isEmpty,
       onRoom: () => {
@@ -56,6 +58,28 @@ export class Uploads {
         this.queue.advanceSoon()
       },
     })
+    this.#fitToLink()
+  }
+
+  /** Whether an overloaded link is so busy that a further small object would gain nothing. */
+  get isBusy(): boolean {
+    return this.#backlog.isBusy
+  }
+
+  /** Limits upkeep's objects while the link is behind: each keeps a part of it until its end. */
+  get upkeepBytesMax(): number {
+    const { isOverloaded, pressure, windowBytes } = this.#backlog
+    return isOverloaded || pressure > 0 ? windowBytes : Number.POSITIVE_INFINITY
+  }
+
+  /** The backlog knows the link. A narrow window has two slots, and both must fit it. */
+  #fitToLink(): void {
+    const slotBytesMax = Math.min(this.#backlog.objectBytes, this.#backlog.windowBytes / 2)
+    this.window.slotBytesMax = slotBytesMax
+    this.window.bytesMax = this.#backlog.windowBytes
+    // Batches that pass would otherwise keep a small window full, and starve the queue.
+    const passingBytesMax = Math.max(PASSING_BYTES_MIN, this.#objectBytesMax * PASSING_SHARE)
+    this.queue.passingBytesMax = Math.min(passingBytesMax, slotBytesMax * PASSING_SHARE)
   }
 
   /** A run has taken a batch. */
@@ -92,7 +116,7 @@ export class Uploads {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     } finally {
       onEnded?.(isStored)
-      this.window.slotBytesMax = this.#backlog.objectBytes
+      this.#fitToLink()
       counted.onEnded()
     }
   }
