@@ -12,10 +12,7 @@ export const VALUE_BYTES = 2000
 export const BATCH_BYTES: number = 4 * 1024 * 1024
 export const FULL_MINUTES = 20
 export const MINUTES: number = setting('WAYMARK_SOAK_MINUTES', FULL_MINUTES)
-/**
- * Two Xeon cores of 2 GHz, or one EPYC core, carry 12 to 15 MB/s, so twice the default overloads
- * them. MinIO, its proxy and the clients take half of that CPU time.
- */
+/** Two Xeon cores of 2 GHz carry about 15 MB/s, so that twice the default overloads them. */
 export const BYTES_A_SECOND: number = 1e6 * setting('WAYMARK_SOAK_MB_PER_S', 8)
 /** A minute of the full run. A shorter run shrinks its schedule and its retention alike. */
 export const STEP_MS: number = (60_000 * MINUTES) / FULL_MINUTES

@@ -7,11 +7,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 const WAIT_MS_MAX = 600_000
 const POLL_MS = 1000
-/**
- * A real bucket does not compete with brokers and clients for CPU time. At their priority, the
- * proxy's one thread would starve in an overload, and requests would time out in its queue.
- */
-const NICE = ['-n', '10']
 
 export class Processes implements AsyncDisposable {
   readonly note: (line: string) => void
@@ -22,7 +17,7 @@ export class Processes implements AsyncDisposable {
     this.note = note
   }
 
-  start(name: string, command: readonly string[]): ChildProcess {
+  start(name: string, [program, ...args]: readonly string[]): ChildProcess {
     this.#ended.signal.throwIfAborted()
     // The runner's settings of malloc would hide how much memory a user's process takes.
     const { PATH, WAYMARK_SOAK_MINUTES, WAYMARK_SOAK_MB_PER_S } = process.env
@@ -32,10 +27,7 @@ export class Processes implements AsyncDisposable {
       WAYMARK_SOAK_MB_PER_S,
       AWS_EC2_METADATA_DISABLED: 'true',
     }
-    const child = spawn('nice', [...NICE, ...command], {
-      env,
-      stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
-    })
+    const child = spawn(program, args, { env, stdio: ['pipe', 'pipe', 'pipe', 'ipc'] })
     this.#running.add(child)
     createInterface(child.stderr as Readable).on('line', line => this.note(`${name}: ${line}`))
     child.on('error', error => this.fail(error))
