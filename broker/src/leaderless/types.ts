@@ -5,8 +5,7 @@ export interface LeaderlessLogOptions {
   /**
    * How long batches gather before their upload. An interval with batches costs one PUT if the
    * store has `sharedObjects`, and otherwise one for each of their shards. It lasts longer while
-   * the bucket throttles puts, or the store has no place for another. A burst beyond the link's
-   * known capacity ends it early. Default 250.
+   * the bucket throttles puts, or the store has no place for another. Default 250.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB; at most 64 MiB. */
@@ -58,7 +57,7 @@ export interface ProduceOptions {
    * The request's timeout. In an overload, the log takes only as many batches as it can commit well
    * within the shortest recent one, which it caps to 5 to 120 s. With Infinity the batch is not
    * refused for that, as `acks=0` needs. Default: 30 000, or Infinity once you have called ready()
-   * without a timeout.
+   * without a timeout. If you set it, bursts wait for the link's capacity.
    */
   timeoutMs?: number | undefined
   /**

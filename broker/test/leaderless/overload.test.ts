@@ -16,10 +16,10 @@ import { batchOf, newTopic, openKit, outcomeOf, readAll, sized } from './log-kit
 
 const REFUSED = 'NOT_ENOUGH_REPLICAS'
 
-/** A log whose two uploads have not ended for 25 s. */
-async function overloaded(t: TestContext) {
+/** A log with so many uploads that do not end. */
+async function withHeldUploads(t: TestContext, uploads: number, sizeBytes: number) {
   const kit = await openKit()
-  const log = kit.newLog()
+  const log = kit.newLog({ batchBytesMax: 3_000_000 })
   const [tp] = newTopic()
   const held = kit.bucket.hold(RECORD_PUTS)
   t.after(async () => {
@@ -27,13 +27,19 @@ async function overloaded(t: TestContext) {
     await log.close()
     await kit[Symbol.asyncDispose]()
   })
-  for (let count = 1; count <= 2; count++) {
-    void log.produce(tp, sized('old', 900_000))
+  for (let count = 1; count <= uploads; count++) {
+    void log.produce(tp, sized('old', sizeBytes))
     await until('the upload is held', () => held.count === count)
   }
+  return { kit, log, tp, held }
+}
+
+/** A log whose two uploads have not ended for 25 s. */
+async function overloaded(t: TestContext) {
+  const scene = await withHeldUploads(t, 2, 900_000)
   const { monotonicMs } = clock
   t.mock.method(clock, 'monotonicMs', () => monotonicMs() + 25_000)
-  return { kit, log, tp, held }
+  return scene
 }
 
 test('an overload refuses a batch without an upload, but none that cannot be sent again', async t => {
@@ -67,18 +73,8 @@ test('a program that relies on ready() waits for an overload, and is not refused
 
 /** A new log whose first upload is held, and fills its window. */
 async function withFullWindow(t: TestContext) {
-  const kit = await openKit()
-  const log = kit.newLog({ batchBytesMax: 3_000_000 })
-  const [tp] = newTopic()
-  const held = kit.bucket.hold(RECORD_PUTS)
-  t.after(async () => {
-    held.end()
-    await log.close()
-    await kit[Symbol.asyncDispose]()
-  })
-  void log.produce(tp, sized('old', 2_200_000))
-  await until('the upload is held', () => held.count === 1)
-  const produce = (batch: Buffer, timeoutMs?: number) =>
+  const { kit, log, tp, held } = await withHeldUploads(t, 1, 2_200_000)
+  const produce = (batch: Buffer, timeoutMs = 30_000) =>
     outcomeOf(log.produce(tp, batch, { timeoutMs }))
   return { kit, log, tp, held, produce }
 }

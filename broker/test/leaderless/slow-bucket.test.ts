@@ -108,8 +108,11 @@ test(
   TIMEOUT,
   async t => {
     await using log = kit.newLog({ cacheBytesMax: 32 * MIB })
-    const [live, ...lagging] = newTopic(13)
+    const [live, first, ...lagging] = newTopic(14)
     const batches = new Array(4).fill(sized('a', 1_000_000))
+    // This GET shows that the link is wide, so only the memory limits the others.
+    await storeObject(kit.store, [first], batches)
+    assert.deepEqual(await fetched(log, [at(first, 3)], PATIENTLY), ['3:a'])
     const held = holdGets(
       t,
       await Promise.all(lagging.map(tp => storeObject(kit.store, [tp], batches))),

@@ -7,7 +7,8 @@
  *  3. At the deadline of close(), every batch has its result.
  *  4. An overload refuses a batch before it is copied (shedder.ts). It refuses none of a program
  *     that relies on ready() instead, because such a program may never send a batch again.
- *  5. Batches that came before an overload was known expire at the gate (upload-gate.ts).
+ *  5. Batches that came before an overload was known expire at the gate (upload-gate.ts), if their
+ *     caller has named a timeout. The others are not held back, and keep one object an interval.
  */
 import { isUint8Array } from 'node:util/types'
 import type { PartitionRoute } from 'waymark'
@@ -114,15 +115,15 @@ export class Intake {
     if (sent.length > limits.maxMessageBytes) checkBatch(sent, limits.maxMessageBytes)
     const timeoutMs = options?.timeoutMs ?? (this.#isPaced ? Number.POSITIVE_INFINITY : undefined)
     const client = options?.client
-    const maySendAgain = timeoutMs !== Number.POSITIVE_INFINITY
-    const isShedding = maySendAgain && this.#shedder.isShedding(timeoutMs)
+    // A caller that names a timeout has clients that send the batch again.
+    const maySendAgain = Number.isFinite(timeoutMs)
+    const isShedding = timeoutMs !== Number.POSITIVE_INFINITY && this.#shedder.isShedding(timeoutMs)
     const onResult = isShedding ? this.#shedder.admit(offerOf(route, sent, client)) : undefined
     if (isShedding && onResult === undefined) return this.#shed(route, sent)
     if (!this.#hasRoom(route.shard, sent.length + ENTRY_BYTES)) {
       this.#onRefused('memory', route, sent)
       onResult?.()
-      // A caller that names a timeout has clients that send the batch again.
-      if (Number.isFinite(timeoutMs)) this.#shedder.refuse(offerOf(route, sent, client))
+      if (maySendAgain) this.#shedder.refuse(offerOf(route, sent, client))
       const message = `the batches of shard ${route.shard} have filled their part of bufferBytesMax`
       throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
     }

@@ -16,7 +16,7 @@ const LOOK_INTERVAL_MS = 250
 
 export interface Gated {
   readonly sizeBytes: number
-  /** By clock.monotonicMs(). It is infinite if the batch's client would not send it again. */
+  /** By clock.monotonicMs(). It is infinite if the batch has no timeout. */
   readonly expiresAt: number
 }
 

@@ -21,10 +21,13 @@ export const RECORD_LOADS: readonly KnownLoad[] = [
     async run(scrape) {
       await using kit = await startBroker({ metastore: { repeatSlowRequests: false } })
       await kit.createTopic('orders')
+      const large = { values: ['x'.repeat(900_000)] }
+      // This upload shows that the link has room for two such batches.
+      await kit.produce('orders', large)
       using held = kit.bucket.hold(RECORD_PUTS)
       const waiting = []
       for (let count = 1; count <= 2; count++) {
-        waiting.push(kit.produce('orders', { values: ['x'.repeat(900_000)] }))
+        waiting.push(kit.produce('orders', large))
         await until(() => held.count === count)
       }
       const { monotonicMs } = clock
