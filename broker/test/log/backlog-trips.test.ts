@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Metastore } from 'waymark'
+import { clock } from 'waymark/internal'
 import { MockS3 } from '../../../test/s3/mock-s3.ts'
 import { until } from '../../../test/support/until.ts'
 import { Logs } from '../../src/log/logs.ts'
@@ -114,7 +115,8 @@ function heldCache(cacheBytes: number) {
   return { ends, pieces, read }
 }
 
-test('reads are limited by their bytes, and those ahead leave a quarter', () => {
+test('reads are limited by their bytes, and those ahead leave a quarter', async t => {
+  t.mock.method(clock, 'monotonicMs', () => 0)
   const atOnce = [
     [100, 128],
     [128 * KIB, 128],
@@ -124,6 +126,10 @@ test('reads are limited by their bytes, and those ahead leave a quarter', () => 
   ]
   for (const [sizeBytes, count] of atOnce) {
     const { ends, pieces, read } = heldCache(1024 * MIB)
+    // This read shows that the link is wide.
+    read(MIB)
+    for (const end of ends.splice(0)) end()
+    await nextTurn()
     while (pieces.hasRoomAhead(sizeBytes)) read(sizeBytes, true)
     assert.equal(ends.length, 0.75 * count)
     for (let i = 0; i < count; i++) read(sizeBytes)
