@@ -1,5 +1,5 @@
 /**
- * Holds the batches that are beyond the backlog's window (upload-backlog.ts). An overload shows only
+ * Holds the batches beyond the backlog's window (upload-backlog.ts). An overload shows only
  * when uploads end late. By then, a thin link would have more of them than it can finish in time.
  * Batches that wait here can still be refused.
  *

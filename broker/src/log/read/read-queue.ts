@@ -6,8 +6,8 @@
  * Why nothing starves
  *  1. New records have all places, and a share of the bytes, whatever backlogs have taken. They
  *     borrow the bytes of backlogs only while no backlog can use them.
- *  2. Backlogs get the places that new records leave, and always a quarter. Only while the
- *     bucket throttles puts they get fewer, down to one GET, or their retries would starve writes.
+ *  2. Backlogs get the places that new records leave, and a quarter unless the link is full. While
+ *     the bucket throttles puts they get down to one GET, or their retries would starve writes.
  *  3. First extents pass later ones, but only so many in a row, and within half of the bytes. So
  *     the oldest fetch gets all its pieces, and fetches do not wait for each other in a ring.
  *  4. A share is exceeded by at most one piece, so a piece of any size gets through.

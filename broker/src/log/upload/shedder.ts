@@ -26,7 +26,7 @@ export const PLACES_MAX = 50_000
 const PAUSE = 1 / 15
 const PLACE_KEPT = 4
 const SLOWEST_AT_FIRST = 3 / 4
-/** A batch may queue for so long. The rest is for its upload, which is slower before an overload. */
+/** A batch may queue for so long. Its upload needs the rest, and more before an overload. */
 const QUEUE_TIME = { calm: 1 / 3, overloaded: 1 / 2 }
 
 /** One error serves all refusals, because a stack trace would be most of their cost. */

@@ -10,8 +10,8 @@
  *  2. An overload lasts while batches are refused. Their retries would refill the backlog at once.
  *  3. The limits leave room for the bucket's latency. Otherwise each cut of the backlog would lower
  *     the measured rate, and so cause the next cut.
- *  4. The window has the bytes that the link is proven to carry within the high mark. A quick upload
- *     never narrows it, because its time may be only the bucket's latency.
+ *  4. The window has the bytes that the link is proven to carry within the high mark. A quick
+ *     upload never narrows it, because its time may be only the bucket's latency.
  */
 import type { BucketLoad } from 'waymark'
 import { clock } from 'waymark/internal'
