@@ -66,13 +66,13 @@ export class Uploads {
     return this.#backlog.isBusy
   }
 
-  /** Limits upkeep's objects while the link is behind: each keeps a part of it until its end. */
+  /** Upkeep's objects are small while uploads lag, because a PUT shares the link until it ends. */
   get upkeepBytesMax(): number {
     const { isOverloaded, pressure, windowBytes } = this.#backlog
     return isOverloaded || pressure > 0 ? windowBytes : Number.POSITIVE_INFINITY
   }
 
-  /** The backlog knows the link. A narrow window has two slots, and both must fit it. */
+  /** Sizes the window by the link's measured rate, so that two objects can be in flight. */
   #fitToLink(): void {
     const slotBytesMax = Math.min(this.#backlog.objectBytes, this.#backlog.windowBytes / 2)
     this.window.slotBytesMax = slotBytesMax
