@@ -10,7 +10,7 @@
  *             the first. A refusal here changes nothing.
  *  4. Assign  The next offsets. Nothing is awaited from stage 3 until the acknowledger has it.
  *  5. Commit  Consumers see it, and it is answered. By the bucket: its object is uploaded and its
- *             extent added (shard-log.ts). By the log: the disks have its rows (pending-log.ts).
+ *             extent added (committer.ts). By the log: the disks have its rows (pending-log.ts).
  *  6. Settle  An extent has it. By the bucket that was stage 5; by the log it follows (settler.ts).
  *             A transaction's batches and markers are answered only now: a restore has them.
  *
@@ -41,7 +41,8 @@ import { type Admission, Admissions, type Claim, checkAdmission } from './state/
 import { BatchLine } from './state/batch-line.ts'
 import type { ProducerRows } from './state/partition-producers.ts'
 import { PartitionState, type Shared, type Stored } from './state/partition-state.ts'
-import { notWritten, type ShardLog } from './upload/shard-log.ts'
+import { notWritten } from './upload/outcome.ts'
+import type { ShardLog } from './upload/shard-log.ts'
 
 /** A batch that has waited takes as long to go on as so many answers: it may read a row. */
 const WAITED_COST = 2

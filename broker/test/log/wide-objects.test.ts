@@ -16,7 +16,7 @@ import { KnownProducers, VISITED_MAX } from '../../src/log/producers/known-produ
 import { PartitionState } from '../../src/log/state/partition-state.ts'
 import { Extent, ObjectBody } from '../../src/log/upload/object-body.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
-import { notWritten } from '../../src/log/upload/shard-log.ts'
+import { notWritten } from '../../src/log/upload/outcome.ts'
 import { LEASED_BYTES_MIN, release } from '../../src/memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'

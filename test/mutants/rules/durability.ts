@@ -116,15 +116,15 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'an object is committed only when the bucket knows its id',
-    file: 'broker/src/log/upload/shard-log.ts',
+    file: 'broker/src/log/upload/committer.ts',
     find: 'ticket.block.shipped, ',
     replacement: '',
     test: ['broker/test/log/runs.test.ts', 'each object is shipped by name before its commit'],
   },
   {
     rule: "a partition's first object is committed only when the bucket knows its topic",
-    file: 'broker/src/log/upload/shard-log.ts',
-    find: 'this.#options.topicsShipped?.()',
+    file: 'broker/src/log/upload/committer.ts',
+    find: 'this.#topicsShipped?.()',
     replacement: 'undefined',
     test: ['broker/test/log/runs.test.ts', 'the upload does not wait for the shipments, and'],
   },

@@ -130,8 +130,8 @@ export const FENCING_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'the commit of an object is fenced',
-    file: 'broker/src/log/upload/shard-log.ts',
-    find: 'this.fence.addObjects(this.#store, ',
+    file: 'broker/src/log/upload/committer.ts',
+    find: 'fence.addObjects(this.#store, ',
     replacement: 'this.#store.addObjects(',
     test: ['broker/test/log/fences.test.ts', 'commits no object'],
   },

@@ -17,7 +17,8 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { Rows } from '../../topics/writes.ts'
 import type { PartitionState } from '../state/partition-state.ts'
-import { notWritten, type ShardLog } from '../upload/shard-log.ts'
+import { notWritten } from '../upload/outcome.ts'
+import type { ShardLog } from '../upload/shard-log.ts'
 import type { PendingContext } from './context.ts'
 import {
   batchRoomOf,

@@ -4,7 +4,7 @@
  * Invariants
  *  1. A range has only batches whose extent is committed. That write has deleted their rows.
  *  2. A restore of the newest state finds such a batch without its row, as it finds a batch of an
- *     ordinary topic: the bucket had the object and its id before the commit (shard-log.ts).
+ *     ordinary topic: the bucket had the object and its id before the commit (committer.ts).
  *  3. A range has only batches that were taken after the row of the run that has settled them. So
  *     an earlier state that lacks a batch names its object (restore/omitted-batches.ts).
  *  4. The row `end` is in no range, so the restore still leaves its gap.

@@ -1,5 +1,5 @@
 import { WAKING } from '../../base/waking.ts'
-import type { KafkaError } from '../../protocol/errors.ts'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
 
 /** The fate of up to WAKING_MAX batches. The first decision counts, and they hear it in a step. */
 export class Outcome {
@@ -28,4 +28,9 @@ export class Outcome {
     if (pause === undefined) tell()
     return pause?.then(tell)
   }
+}
+
+/** The refusal of a batch that is in no object and no row. Its producer sends it again. */
+export function notWritten(cause: unknown): KafkaError {
+  return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message)
 }
