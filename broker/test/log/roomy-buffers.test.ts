@@ -21,8 +21,22 @@ function newCache(buffers: BufferPool, sizeBytesMax: number, get: Metastore['obj
   const cache = new PieceCache({ objects: { get } } as Metastore, sizeBytesMax, buffers, counts)
   const read = (objectId: string, sizeBytes: number) =>
     cache.read({ objectId, position: 0, sizeBytes }, '', false)
-  return { cache, read, usedBytes: () => counts.memory.get('extent_cache')?.usedBytes() }
+  const share = counts.memory.get('extent_cache')
+  return { cache, read, usedBytes: () => share?.usedBytes(), bytesMax: share?.bytesMax }
 }
+
+test('a small cache reports the limit up to which it keeps pieces for slow fetches', async () => {
+  const { cache, read, usedBytes, bytesMax } = newCache(newBuffers(), KIB, async () => Buffer.of())
+  const pieceBytes = 1024 * KIB - PIECE_BYTES
+  for (let i = 0; i < 8; i++) {
+    const piece = read(`${i}`, pieceBytes)
+    cache.reserve(piece, true)
+    await piece.reading
+  }
+  assert.ok(Number(usedBytes()) >= 7 * pieceBytes)
+  assert.equal(bytesMax, 8 * 1024 * KIB)
+  cache.close()
+})
 
 test('the cache and the queue count the whole buffer of a piece', async () => {
   const buffers = newBuffers()
