@@ -104,6 +104,15 @@ test('a consumer that returns keeps its position in the queue', async t => {
   assert.deepEqual([countOf('pausing'), countOf('new')], [1, 0])
 })
 
+test('a position among backlogs does not count among new records', async t => {
+  const { run, cache, fetch, rangeOf } = newScene(t, ROOMS.log)
+  await run(fetch(['behind', 'caught up']))
+  await run(sleep(10_000))
+  const behind = cache.read(rangeOf('behind'), '', false, 1, 'first')
+  const caughtUp = cache.read(rangeOf('caught up'), '', false, 1, 'new')
+  assert.deepEqual([behind.sinceMs, caughtUp.sinceMs], [0, clock.monotonicMs()])
+})
+
 test('a GET that was sent is kept for a consumer that has shown a long pause', async t => {
   const { run, fetch, countOf } = newScene(t, ROOMS.log)
   while (countOf('pausing') === 0) await run(fetch(['pausing']))

@@ -5,10 +5,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Metastore, Priority } from 'waymark'
+import type { ExtentLocation, Metastore, Priority } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
 import { until } from '../../../test/support/until.ts'
-import { Attempt } from '../../src/log/read/attempt.ts'
+import { inTurns } from '../../src/base/in-slices.ts'
+import { Attempt, Wanted } from '../../src/log/read/attempt.ts'
+import { ExtentLoader } from '../../src/log/read/extent-loader.ts'
+import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { ReadQueue, type Room, type Turn } from '../../src/log/read/read-queue.ts'
 import type { Rank } from '../../src/log/read/read-rank.ts'
 import { sharesOf } from '../../src/memory/shares.ts'
@@ -112,6 +115,14 @@ async function heldPlaces(...settings: Parameters<typeof newPlaces>) {
   return scene
 }
 
+function newLoader(get: () => Promise<unknown>) {
+  const cache = new PieceCache({ objects: { get } } as unknown as Metastore, 64 * MIB, newBuffers())
+  const gets = { later: Infinity, first: Infinity }
+  const limits = { sizeBytes: Infinity, newBytes: 0, gets, newPlaces: 12 }
+  const loader = new ExtentLoader(cache, limits, () => {})
+  return { cache, loader }
+}
+
 test('backlogs keep a quarter of the places beside any number of new records', async () => {
   const { begun, run } = await heldPlaces()
   run('new', 100)
@@ -208,12 +219,24 @@ test('a thin link gets the GETs of twelve seconds, and a far bucket all', async 
   assert.deepEqual([await tripAfter(6000), await tripAfter(800)], [32, 128])
 })
 
+test('a small GET beside large ones does not make a thin link look wide', async t => {
+  mockClock(t)
+  const { begun, run } = newPlaces()
+  run('later', 1, 100_000)
+  run('later', 100)
+  assert.equal(begun.length, 1 + 4)
+  t.mock.timers.tick(2000)
+  begun[0].end()
+  await nextTurn()
+  assert.equal(begun.length, 1 + 4)
+})
+
 test('the first GETs are few, until one of them has ended', async t => {
   mockClock(t)
   const { begun, run } = newPlaces()
   run('new', 100)
   run('later', 100)
-  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'nnnnll')
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'nnnnl')
   t.mock.timers.tick(100)
   begun[0].end()
   await nextTurn()
@@ -245,6 +268,29 @@ test('on a thin link, only the first bytes of a fetch are new', () => {
     [attempt.spend(MIB, true, true), attempt.spend(MIB, true, true)],
     ['new', 'first'],
   )
+})
+
+test('a fetch that asks again, or reads ahead, gets no further urgent pieces', async () => {
+  const { cache, loader } = newLoader(() => new Promise(() => {}))
+  const wantedOf = (objects: readonly string[]): Wanted[] =>
+    objects.map((objectId, i) => {
+      const extent = { objectId, position: 0, sizeBytes: 600_000, objectSizeBytes: 600_000 }
+      return new Wanted(extent as ExtentLocation, i / objects.length, true)
+    })
+  const urgentOf = async (objects: readonly string[]): Promise<string[]> => {
+    const wanted = wantedOf(objects)
+    const partitions = wanted.map(one => [one])
+    await inTurns(loader.asking(loader.newAttempt(), partitions))
+    return wanted.filter(({ piece }) => piece?.rank === 'new').map(({ extent }) => extent.objectId)
+  }
+  const ahead = wantedOf(['ahead'])
+  await inTurns(loader.readingAhead(ahead))
+  assert.equal(ahead[0].piece?.rank, 'later')
+  const objects = Array.from({ length: 20 }, (_, i) => `${i}`)
+  assert.deepEqual(await urgentOf(objects), ['0'])
+  // Java's consumer turns the order of its partitions.
+  assert.deepEqual(await urgentOf(objects.toReversed()), ['0'])
+  cache.close(new Error('the test is over'))
 })
 
 test('a wide fetch fills no urgent rank', () => {

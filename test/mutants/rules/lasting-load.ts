@@ -4,6 +4,7 @@ import type { Mutant } from '../mutant.ts'
 const PRODUCERS_TEST = 'broker/test/lasting/producers.test.ts'
 const OVERLOAD_TEST = 'broker/test/leaderless/overload.test.ts'
 const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
+const RANKS_TEST = 'broker/test/log/read-ranks.test.ts'
 
 export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
   {
@@ -44,9 +45,37 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
   {
     rule: 'replays leave a thin link no more GETs than it soon carries',
     file: 'broker/src/log/read/read-queue.ts',
-    find: 'this.#sentBytes.all >= this.#waveBytes',
+    find: 'this.#sent.sizeBytes >= this.#waveBytes',
     replacement: 'this.#waveBytes < 0',
-    test: ['broker/test/log/read-ranks.test.ts', 'a thin link gets the GETs of twelve seconds'],
+    test: [RANKS_TEST, 'a thin link gets the GETs of twelve seconds'],
+  },
+  {
+    rule: 'a small transfer proves little about large ones beside it',
+    file: 'broker/src/log/link-load.ts',
+    find: 'Math.min(loadBytes, count * sizeBytes)',
+    replacement: 'Math.max(loadBytes, count)',
+    test: [RANKS_TEST, 'a small GET beside large ones'],
+  },
+  {
+    rule: 'a fetch that asks again makes no further pieces urgent',
+    file: 'broker/src/log/read/extent-loader.ts',
+    find: "if (piece.rank === 'new') attempt.holdUrgent(piece.sizeBytes)",
+    replacement: '',
+    test: [RANKS_TEST, 'a fetch that asks again'],
+  },
+  {
+    rule: 'a piece that is read ahead is not urgent',
+    file: 'broker/src/log/read/extent-loader.ts',
+    find: 'isNew && !isAhead, isFirst',
+    replacement: 'isNew, isFirst',
+    test: [RANKS_TEST, 'a fetch that asks again'],
+  },
+  {
+    rule: 'a position among backlogs does not count among new records',
+    file: 'broker/src/log/read/reservations.ts',
+    find: "piece.rank !== 'new' || rank === 'new'",
+    replacement: 'rank !== undefined',
+    test: ['broker/test/log/read-progress.test.ts', 'a position among backlogs'],
   },
   {
     rule: 'upkeep does not rest for the pauses of a throttled transfer',

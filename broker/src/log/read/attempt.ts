@@ -68,6 +68,8 @@ export class Attempt {
   readonly #previous = new Map<string, Piece>()
   readonly #limits: GetLimits
   readonly #urgentBytes: number
+  /** The bytes of the fetch's GETs that have the rank of new records. */
+  #heldBytes = 0
   readonly #spent = { gets: 0, sizeBytes: 0, newBytes: 0, newPlaces: 0, firstPlaces: 0 }
 
   constructor(limits: GetLimits, options: AttemptOptions) {
@@ -95,14 +97,20 @@ export class Attempt {
     return isAllowed
   }
 
-  /** Counts a GET. @returns its rank */
-  spend(sizeBytes: number, isNew: boolean, isFirst: boolean): Rank {
+  /** The fetch already has a GET with the rank of new records, queued or sent. */
+  holdUrgent(sizeBytes: number): void {
+    this.#heldBytes += sizeBytes
+  }
+
+  /** Counts a GET. @param isUrgent holdUrgent() has had it @returns its rank */
+  spend(sizeBytes: number, isNew: boolean, isFirst: boolean, isUrgent = false): Rank {
     const [limits, spent] = [this.#limits, this.#spent]
-    const mayBeNew = spent.newPlaces < limits.newPlaces && spent.newBytes < this.#urgentBytes
+    const fits = this.#heldBytes === 0 || this.#heldBytes + sizeBytes <= this.#urgentBytes
     spent.gets++
     spent.sizeBytes += sizeBytes
     if (isNew) spent.newBytes += sizeBytes
-    if (isNew && mayBeNew) {
+    if (isNew && (isUrgent || (fits && spent.newPlaces < limits.newPlaces))) {
+      if (!isUrgent) this.holdUrgent(sizeBytes)
       spent.newPlaces += placesOfRead(sizeBytes)
       return 'new'
     }

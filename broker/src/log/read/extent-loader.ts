@@ -6,6 +6,8 @@
  *  1. A GET that hangs keeps only its own memory. The pieces that a fetch could not wait for are
  *     reserved for the next one.
  *  2. A consumer's queued GETs count towards its next fetch, so asking again adds few.
+ *  3. Asking again makes no more bytes urgent than asking once, or a wide fetch would soon have all
+ *     its GETs ahead of other consumers'.
  */
 import { filtering, type Walk } from '../../base/in-slices.ts'
 import { Attempt, type AttemptOptions, type GetLimits, type Wanted } from './attempt.ts'
@@ -44,7 +46,7 @@ export class ExtentLoader {
   *asking(attempt: Attempt, partitions: Partitions): Walk<Set<Piece>> {
     attempt.signal.throwIfAborted()
     const coming = new Set<Piece>()
-    const queued = new Set<Piece>()
+    const needed = new Map<Piece, Wanted>()
     const missing: Wanted[] = []
     const saving: Wanted[] = []
     for (const extents of partitions) {
@@ -52,7 +54,7 @@ export class ExtentLoader {
       let isStuck = false
       for (const one of extents) {
         yield
-        const piece = this.#join(attempt, one, queued)
+        const piece = this.#join(attempt, one, needed)
         if (piece === undefined) {
           if (!isStuck) missing.push(one)
           continue
@@ -62,6 +64,7 @@ export class ExtentLoader {
         if (this.#wholeObjects.isSaving(piece, one.extent)) saving.push(one)
       }
     }
+    if (needed.size > 0) yield* this.#raising(attempt, needed)
     if (saving.length > 0) yield* this.#wholeObjects.notingSavings(saving)
     if (missing.length > 0) yield* this.#beginningGets(attempt, missing, coming)
     return coming
@@ -98,8 +101,8 @@ export class ExtentLoader {
     }
   }
 
-  /** Uses a piece that has the extent already. @param queued the GETs that were counted */
-  #join(attempt: Attempt, one: Wanted, queued: Set<Piece>): Piece | undefined {
+  /** Uses a piece that has the extent already. @param needed gets the GETs that may be urgent */
+  #join(attempt: Attempt, one: Wanted, needed: Map<Piece, Wanted>): Piece | undefined {
     const { cache } = this
     const found = cache.find(one.extent, 0)
     one.isMiss = found?.bytes === undefined
@@ -108,11 +111,21 @@ export class ExtentLoader {
     one.piece = piece
     piece.users++
     cache.use(piece)
-    if (piece.state === 'queued' && (one.rank < 1 || one.isNew) && !queued.has(piece)) {
-      queued.add(piece)
-      cache.queue.raise(piece, attempt.spend(piece.sizeBytes, one.isNew, one.rank < 1))
+    if (piece.isPending && (one.rank < 1 || one.isNew) && !needed.has(piece)) {
+      needed.set(piece, one)
+      if (piece.rank === 'new') attempt.holdUrgent(piece.sizeBytes)
     }
     return piece
+  }
+
+  /** Counts the GETs that are still queued, and gives them the rank that they have by now. */
+  *#raising(attempt: Attempt, needed: ReadonlyMap<Piece, Wanted>): Walk {
+    for (const [piece, { isNew, rank }] of needed) {
+      yield
+      if (piece.state !== 'queued') continue
+      const due = attempt.spend(piece.sizeBytes, isNew, rank < 1, piece.rank === 'new')
+      this.cache.queue.raise(piece, due)
+    }
   }
 
   /** @param coming gets the pieces. Without it they are read ahead, and nobody holds them */
@@ -138,7 +151,7 @@ export class ExtentLoader {
       const mayBeWhole = begun === undefined && siblings[0] === range
       const read = (mayBeWhole && this.#wholeObjects.choose(siblings, isNew)) || range
       if (isAhead && !cache.hasRoomAhead(read.sizeBytes)) return
-      const rank = attempt.spend(read.sizeBytes, isNew, isFirst)
+      const rank = attempt.spend(read.sizeBytes, isNew && !isAhead, isFirst)
       const users = isAhead ? 0 : read.parts.length
       if (begun !== undefined) begun.users += users
       const topicId = one.topicPartition?.topicId ?? ''

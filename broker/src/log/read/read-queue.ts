@@ -15,7 +15,8 @@
  *  6. Upkeep has places of its own. Beyond them, it reads only while consumers leave room.
  *  7. Nothing is read ahead while three quarters of the places are spoken for.
  *  8. A link with the GETs of WAVE_MS under way is full, and leaves new records and backlogs two
- *     places each. GETs share it evenly, so more would all end late, and keep their places.
+ *     places each. GETs share it evenly, so more would all end late, and keep their places. While
+ *     new records wait for it, backlogs keep one place.
  *
  * No rank helps against GETs that were sent: they share the I/O threads and the link with that of a
  * new record, and a burst of them opens a connection each. So while new records are expected, later
@@ -24,6 +25,7 @@
 import type { BucketLoad, Priority } from 'waymark'
 import { clock, placesOfRead } from 'waymark/internal'
 import type { MemoryShare } from '../../metrics/counts.ts'
+import { LinkLoad, type Passage } from '../link-load.ts'
 import { PIECE_BYTES, type Piece } from './piece.ts'
 import { isBefore, type Rank } from './read-rank.ts'
 
@@ -75,8 +77,10 @@ export class ReadQueue<T extends Turn> {
   #wanted = 0
   /** The first extents that have begun in a row while an older, later one waited. */
   #passes = 0
-  /** The bytes of the consumers' GETs that are under way, and those that fit WAVE_MS. */
-  readonly #sentBytes = { new: 0, all: 0 }
+  /** The consumers' GETs that are under way, and the bytes of those for new records. */
+  readonly #sent = new LinkLoad()
+  #sentNewBytes = 0
+  /** The bytes that the link is proven to carry within WAVE_MS. */
   #waveBytes = FIRST_WAVE_BYTES
   #window = 0
   #widenedAtMs = Number.NEGATIVE_INFINITY
@@ -192,7 +196,7 @@ export class ReadQueue<T extends Turn> {
   }
 
   #nextRank(): Rank | undefined {
-    const newPlacesMax = this.#sentBytes.new < this.#waveBytes ? PLACES : FULL_LINK_PLACES
+    const newPlacesMax = this.#sentNewBytes < this.#waveBytes ? PLACES : FULL_LINK_PLACES
     const hasNew = this.#lines.new.length > 0 && this.#places.new < newPlacesMax
     if (hasNew && hasBytes(this.newRecords)) return 'new'
     if (!hasBytes(this.backlogs)) return undefined
@@ -202,10 +206,9 @@ export class ReadQueue<T extends Turn> {
   /** The caller begins a turn of the result's rank. */
   #nextOfBacklogs(): Rank | undefined {
     const places = this.#places
-    const isLinkFull = this.#sentBytes.all >= this.#waveBytes
-    const placesMax = isLinkFull
-      ? FULL_LINK_PLACES
-      : Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
+    const isLinkFull = this.#sent.sizeBytes >= this.#waveBytes
+    const fullPlaces = this.#lines.new.length > 0 ? 1 : FULL_LINK_PLACES
+    const placesMax = isLinkFull ? fullPlaces : Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
     if (places.first + places.later >= Math.min(placesMax, this.#unthrottled())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
@@ -233,12 +236,12 @@ export class ReadQueue<T extends Turn> {
     const passes = rank === 'new' || (rank === 'first' && this.#places.first < PASSING_PLACES)
     this.#places[rank] += places
     this.grow(turn, sizeBytes + PIECE_BYTES)
-    this.#countSent(rank, sizeBytes)
-    const [sentAtMs, loadBytes] = [clock.monotonicMs(), this.#sentBytes.all]
+    if (rank === 'new') this.#sentNewBytes += sizeBytes
+    const end = this.#sent.begin(sizeBytes)
     await this.#send(turn, passes ? 'read' : 'backlog')
-    this.#countSent(rank, -sizeBytes)
-    this.#measure(loadBytes, clock.monotonicMs() - sentAtMs)
-    if (rank !== 'new') {
+    this.#measure(end())
+    if (rank === 'new') this.#sentNewBytes -= sizeBytes
+    else {
       this.#window = Math.min(PLACES_AHEAD, this.#window + (GROWTH - 1) * places)
       this.#widenedAtMs = clock.monotonicMs()
     }
@@ -247,14 +250,9 @@ export class ReadQueue<T extends Turn> {
     this.#admit()
   }
 
-  #countSent(rank: Rank, sizeBytes: number): void {
-    this.#sentBytes.all += sizeBytes
-    if (rank === 'new') this.#sentBytes.new += sizeBytes
-  }
-
   /** A quick GET lowers no limit, because its time may be only the bucket's latency. */
-  #measure(loadBytes: number, tookMs: number): void {
-    const carriedBytes = (loadBytes * WAVE_MS) / Math.max(1, tookMs)
+  #measure({ provenBytes, tookMs }: Passage): void {
+    const carriedBytes = (provenBytes * WAVE_MS) / Math.max(1, tookMs)
     this.#waveBytes = Math.max(carriedBytes, tookMs > WAVE_MS ? WAVE_BYTES_MIN : this.#waveBytes)
   }
 }
