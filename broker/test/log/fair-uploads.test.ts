@@ -35,6 +35,7 @@ class Scene {
   movedBytes = 0
   /** So many of the next uploads never end. */
   hanging = 0
+  puts = 0
   readonly #link: Link
   readonly #uploads: Uploads
   readonly #runs: ShardLog[]
@@ -65,6 +66,7 @@ class Scene {
 
   async #put(pieces: Uint8Array[]): Promise<void> {
     const leftBytes = pieces.reduce((sum, { length }) => sum + length, 0)
+    this.puts++
     await sleep(this.hanging-- > 0 ? 1e9 : this.#link.latencyMs)
     await new Promise<void>(done => this.#moving.add({ leftBytes, done }))
   }
@@ -114,6 +116,11 @@ class Scene {
     if (sender === undefined) return go()
     const hasRoom = (): boolean => run.hasRoom
     return this.#uploads.queue.add(sender, { sizeBytes: bytes.length, hasRoom, go })
+  }
+
+  /** From now on the link counts as overloaded and busy. */
+  makeBusy(): void {
+    Object.defineProperty(this.#uploads, 'isBusy', { value: true })
   }
 
   /** Keeps so many batches under way, in the partitions from `first` on. */
@@ -241,4 +248,18 @@ test('an upload that hangs does not stop another shard', async context => {
   const other = scene.greedy(20, { first: 1 })
   await run(sleep(5000))
   assert.ok(other.sizeBytes > 2 * OBJECT_BYTES, `${other.sizeBytes} bytes`)
+})
+
+test('on a busy link, a shard gathers batches until its upload has ended', async t => {
+  const run = simulateClock(t)
+  const scene = new Scene({ megabytes: 1, latencyMs: 5000 })
+  const putsOfFour = async (): Promise<number> => {
+    scene.puts = 0
+    const delays = [0, 1000, 2000, 3000]
+    await run(Promise.all(delays.map(ms => sleep(ms).then(() => scene.produce({}, 0, TINY)))))
+    return scene.puts
+  }
+  assert.equal(await putsOfFour(), 4)
+  scene.makeBusy()
+  assert.equal(await putsOfFour(), 2)
 })

@@ -4,12 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import type { Metastore } from 'waymark'
 import { clock } from 'waymark/internal'
 import { simulateClock } from '../../../test/support/simulated-clock.ts'
 import { type Entry, FairQueue } from '../../src/log/upload/fair-queue.ts'
+import type { ObjectBody } from '../../src/log/upload/object-body.ts'
 import { type Offer, PLACES_MAX, Shedder } from '../../src/log/upload/shedder.ts'
 import { UploadBacklog } from '../../src/log/upload/upload-backlog.ts'
 import { UploadInterval } from '../../src/log/upload/upload-interval.ts'
+import { Uploads } from '../../src/log/upload/uploads.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 
 const MB = 1_000_000
@@ -137,6 +140,49 @@ test('a light producer passes while busy ones are refused', t => {
   const scene = new Scene(t).overload(12)
   for (let i = 0; i < 20; i++) assert.equal(scene.takes(offerOf(`${i}`, 'p', {}, 4 * MB)), false)
   assert.ok(scene.takes(offerOf('light', 'p', {}, 10_000)))
+})
+
+test('whoever asks first gets only its share of a short backlog, and all of an idle link', t => {
+  const scene = new Scene(t).overload(2)
+  for (let i = 0; i < 16; i++) scene.shedder.refuse(offerOf(`${i}`, 'p'))
+  const takenOf = (sender: string): number =>
+    Array.from({ length: 20 }, (_, i) => offerOf(sender, `${i}`, {}, MB / 4)).filter(offer =>
+      scene.takes(offer),
+    ).length
+  assert.equal(takenOf('early'), 3)
+  scene.waitingBytes = 0
+  assert.equal(takenOf('alone'), 20)
+})
+
+test('uploads lag for a while after a slow one, also without an overload', t => {
+  const scene = new Scene(t)
+  scene.upload(MB, 1900)
+  assert.equal(scene.backlog.isLagging, false)
+  scene.upload(MB, 3000)
+  scene.upload(1000, 100)
+  assert.deepEqual([scene.backlog.isLagging, scene.backlog.isOverloaded], [true, false])
+  scene.nowMs += 15_000
+  assert.equal(scene.backlog.isLagging, false)
+})
+
+test("the broker's uploads, and the batches that pass them, fit the proven rate", async t => {
+  const run = simulateClock(t)
+  const uploads = new Uploads(
+    { objects: { put: () => sleep(1000) } } as unknown as Metastore,
+    8 * MB,
+  )
+  const { queue, window } = uploads
+  assert.equal(queue.passingBytesMax, 2 ** 18)
+  // A window widens only while somebody waits for it.
+  void queue.wait({}, { sizeBytes: MB, hasRoom: () => false, go: async () => {} })
+  for (const sizeBytes of [1000, 4 * MB]) {
+    const body = { sizeBytes, lend: (use: () => unknown) => use() } as unknown as ObjectBody
+    await run(uploads.put(Promise.resolve('id'), body, { dropped: undefined }))
+  }
+  assert.equal(queue.passingBytesMax, 2 * MB)
+  let count = 0
+  for (; window.hasRoom(); count++) window.begin(8 * MB)
+  assert.equal(count, 4, 'the link carries 32 MB in 8 s')
 })
 
 test('producers get equal bytes whatever their partitions, which take turns', t => {

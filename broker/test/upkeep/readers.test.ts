@@ -7,15 +7,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Metastore, TransferOptions } from 'waymark'
-import { nextTurn } from 'waymark/internal'
+import { clock, nextTurn, sleep } from 'waymark/internal'
+import { simulateClock } from '../../../test/support/simulated-clock.ts'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { TimeSearch } from '../../src/log/read/time-search.ts'
+import { Counts } from '../../src/metrics/counts.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import type { Topic } from '../../src/topics/registry.ts'
 import { Job } from '../../src/upkeep/job.ts'
+import type { UpkeepParts } from '../../src/upkeep/parts.ts'
 import { newBatch } from '../batches.ts'
 import { offsetsOf } from '../log/fetches.ts'
-import { withCalls } from '../log/storage.ts'
+import { TOPIC_ID, withCalls } from '../log/storage.ts'
 import { newBuffers } from '../support/buffers.ts'
 import { fetchFrom, Scene, TIMEOUT } from './scene.ts'
 
@@ -138,4 +141,25 @@ test('upkeep exceeds its places only while consumers leave room, and takes none 
     await nextTurn()
     assert.deepEqual(begun.splice(0), [next])
   }
+})
+
+test('on a thin link, a job puts small objects and leaves the link free between them', async t => {
+  const run = simulateClock(t)
+  const putsWith = async (upkeepBytesMax: number): Promise<number[]> => {
+    const [begunAt, times] = [clock.monotonicMs(), [] as number[]]
+    const put = (): Promise<void> => {
+      times.push(clock.monotonicMs() - begunAt)
+      return sleep(1000)
+    }
+    const store = { objects: { put }, preregisterObjects: async () => ['a', 'b', 'c'] }
+    const parts = { store, counts: new Counts(), logs: { admission: { upkeepBytesMax } } }
+    const extents = [0, 1, 2].map(partition => ({
+      ...{ topicPartition: { topicId: TOPIC_ID, partition }, pieces: [Buffer.alloc(1000)] },
+      ...{ baseOffset: 0, lastOffset: 0, maxTimestamp: 0 },
+    }))
+    await run(new Job(parts as unknown as UpkeepParts, 'merge', 1e6).put(extents))
+    return times
+  }
+  assert.deepEqual(await putsWith(Infinity), [0])
+  assert.deepEqual(await putsWith(1500), [0, 2000, 4000])
 })

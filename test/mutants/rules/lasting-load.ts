@@ -5,6 +5,8 @@ const PRODUCERS_TEST = 'broker/test/lasting/producers.test.ts'
 const OVERLOAD_TEST = 'broker/test/leaderless/overload.test.ts'
 const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
 const RANKS_TEST = 'broker/test/log/read-ranks.test.ts'
+const SHEDDING_TEST = 'broker/test/log/shedding.test.ts'
+const UPKEEP_TEST = 'broker/test/upkeep/readers.test.ts'
 
 export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
   {
@@ -76,6 +78,48 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     find: "piece.rank !== 'new' || rank === 'new'",
     replacement: 'rank !== undefined',
     test: ['broker/test/log/read-progress.test.ts', 'a position among backlogs'],
+  },
+  {
+    rule: 'no producer fills a short backlog alone',
+    file: 'broker/src/log/upload/upload-backlog.ts',
+    find: 'rate === 0 && pressure === 0',
+    replacement: 'pressure === 0',
+    test: [SHEDDING_TEST, 'whoever asks first'],
+  },
+  {
+    rule: 'the broker uploads no more than its link is proven to carry',
+    file: 'broker/src/log/upload/uploads.ts',
+    find: 'this.window.bytesMax = this.#backlog.windowBytes',
+    replacement: '',
+    test: [SHEDDING_TEST, 'fit the proven rate'],
+  },
+  {
+    rule: 'small batches do not keep a small window full',
+    file: 'broker/src/log/upload/uploads.ts',
+    find: 'slotBytesMax * PASSING_SHARE',
+    replacement: 'Infinity',
+    test: [SHEDDING_TEST, 'fit the proven rate'],
+  },
+  {
+    rule: 'a shard has one small object on a busy link',
+    file: 'broker/src/log/upload/shard-log.ts',
+    find: 'this.#uploads.isBusy ? 1 : ',
+    replacement: '',
+    test: ['broker/test/log/fair-uploads.test.ts', 'on a busy link'],
+  },
+  {
+    rule: "upkeep's objects are small on a thin link",
+    file: 'broker/src/upkeep/job.ts',
+    find: 'layOut(extents, upkeepBytesMax)',
+    replacement: 'layOut(extents)',
+    test: [UPKEEP_TEST, 'on a thin link'],
+  },
+  {
+    rule: 'upkeep leaves a thin link free between its PUTs',
+    file: 'broker/src/upkeep/job.ts',
+    find: 'await sleep(tookMs, { signal })',
+    replacement: 'await sleep(0 * tookMs, { signal })',
+    test: [UPKEEP_TEST, 'on a thin link'],
   },
   {
     rule: 'upkeep does not rest for the pauses of a throttled transfer',

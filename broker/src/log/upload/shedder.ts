@@ -182,11 +182,9 @@ export class Shedder {
   }
 
   #isDue(demandBytes: number, waitedMs: number): boolean {
-    const { pressure, rate, waitMs } = this.#backlog
-    if (pressure === 0) return true
     // This counts the busy producers: those with few bytes leave their share to the others.
     const busy = Math.max(1, Math.min(this.#producers.size, this.#sum ** 2 / (this.#squares || 1)))
-    return demandBytes * pressure <= ((waitedMs + waitMs) * rate) / busy
+    return demandBytes <= this.#backlog.allowanceBytes(waitedMs) / busy
   }
 
   /** A new producer is kept only when it gets bytes. */

@@ -15,6 +15,7 @@
  */
 import type { BucketLoad } from 'waymark'
 import { clock } from 'waymark/internal'
+import { LinkLoad } from '../link-load.ts'
 
 /** The request timeout of Java, librdkafka and kafkajs. */
 const USUAL_TIMEOUT_MS = 30_000
@@ -30,7 +31,7 @@ const STANDING_MAX = 1 / 5
 /** An overload begins at this wait, and ends after this time without a refusal. */
 const ONSET = 2 / 5
 const CALM = 1 / 2
-/** In an overload, all batches are taken below the low mark. The high one is so much above it. */
+/** In an overload, the pressure begins at the low mark. The high one is so much above it. */
 const LOW_MIN = 1 / 10
 const LOW_MAX = 1 / 2
 const SPAN = 1 / 6
@@ -43,6 +44,8 @@ const OBJECT_BYTES_MIN = 256 * 1024
 /** Above the high mark, the pressure doubles with each such part of the span. */
 const DOUBLING = 2 / 5
 const PRESSURE_MAX = 64
+/** Below this part of the low mark the link may fall idle, so the allowance grows without limit. */
+const IDLE = 1 / 3
 /** So few bytes are no overload, and the time of their upload is the bucket's latency. */
 const LIGHT_BYTES = 1024 * 1024
 /** The window of a link that has proven nothing. */
@@ -64,12 +67,7 @@ export class UploadBacklog {
   #timeoutAt = Number.NEGATIVE_INFINITY
   #isOverloaded = false
   #refusedAt = 0
-  #uploadingBytes = 0
-  #uploadCount = 0
-  /** The integrals of these two over time, until #changedAt. */
-  #byteMs = 0
-  #countMs = 0
-  #changedAt = 0
+  readonly #uploading = new LinkLoad()
   /** When an upload last ended, or one began on an idle link. */
   #movedAt = 0
   /** The backlog of #markedAt is gone when `endedBytes` reaches #markBytes. */
@@ -81,6 +79,8 @@ export class UploadBacklog {
   /** Follows the quickest recent uploads. */
   #usualMs: number | undefined
   #latencyMs = 0
+  /** When an upload last ended that had taken longer than OBJECT_TIME. */
+  #slowAt = Number.NEGATIVE_INFINITY
   /** The link carries at least so many bytes in a millisecond. */
   #provenRate = 0
 
@@ -108,7 +108,7 @@ export class UploadBacklog {
 
   /** The expected wait of a new batch. It is at least the time in which no upload has ended. */
   get waitMs(): number {
-    const stillMs = this.#uploadingBytes > 0 ? clock.monotonicMs() - this.#movedAt : 0
+    const stillMs = this.#uploading.sizeBytes > 0 ? clock.monotonicMs() - this.#movedAt : 0
     return Math.max(stillMs, this.rate > 0 ? this.#sizeBytes / this.rate : 0)
   }
 
@@ -123,6 +123,18 @@ export class UploadBacklog {
   }
 
   /**
+   * The bytes that all busy producers together may have, refused or under way, if each has waited
+   * so long. They are limited below the low mark too, or whoever asks just after an upload has
+   * ended would fill the backlog, ahead of those who pause after a refusal.
+   */
+  allowanceBytes(waitedMs: number): number {
+    const { waitMs, pressure, rate } = this
+    if (rate === 0 && pressure === 0) return Number.POSITIVE_INFINITY
+    const divisor = Math.max(pressure, Math.min(1, waitMs / (IDLE * this.#lowMs)))
+    return (rate * (waitedMs + Math.max(waitMs, this.#highMs))) / divisor
+  }
+
+  /**
    * In an overload, objects should have this size. Uploads share the link, so a larger one would
    * end long after its successors, whose commits wait for it.
    */
@@ -133,7 +145,13 @@ export class UploadBacklog {
 
   /** Whether an overloaded link is so busy that a further small object would gain nothing. */
   get isBusy(): boolean {
-    return this.#uploadingBytes >= this.objectBytes + this.rate * this.#latencyMs
+    return this.#uploading.sizeBytes >= this.objectBytes + this.rate * this.#latencyMs
+  }
+
+  /** Whether uploads lag. Producers with few requests in flight fill a link without an overload. */
+  get isLagging(): boolean {
+    const wasSlow = clock.monotonicMs() - this.#slowAt < CALM * this.#timeoutMs
+    return this.#isOverloaded || this.pressure > 0 || wasSlow
   }
 
   /** So many bytes may be under way without the risk of a timeout. */
@@ -143,7 +161,7 @@ export class UploadBacklog {
 
   /** The bytes that the window has left for further uploads. It may be negative. */
   get roomBytes(): number {
-    return this.windowBytes - this.#uploadingBytes
+    return this.windowBytes - this.#uploading.sizeBytes
   }
 
   /** In an overload, the bytes above the low mark. */
@@ -170,19 +188,17 @@ export class UploadBacklog {
 
   /** An upload goes to the store. @returns the function to call at its end */
   begin(sizeBytes: number): (isStored: boolean) => void {
-    const begunAt = this.#add(1, sizeBytes)
-    const [byteMs, countMs] = [this.#byteMs, this.#countMs]
-    if (this.#uploadingBytes === sizeBytes) this.#movedAt = begunAt
+    if (this.#uploading.sizeBytes === 0) this.#movedAt = clock.monotonicMs()
+    const end = this.#uploading.begin(sizeBytes)
     return isStored => {
-      const now = this.#add(-1, -sizeBytes)
-      const tookMs = now - begunAt
+      const { tookMs, loadBytes, provenBytes } = end()
+      const now = clock.monotonicMs()
       this.#movedAt = now
       this.endedBytes += sizeBytes
       if (isStored && tookMs > 0) {
-        const loadBytes = (this.#byteMs - byteMs) / tookMs
         this.#measure(sizeBytes, tookMs, loadBytes)
-        // Uploads share the link evenly, so a small one proves little about large ones beside it.
-        this.#prove(Math.min(loadBytes, (sizeBytes * (this.#countMs - countMs)) / tookMs), tookMs)
+        this.#prove(provenBytes / tookMs, tookMs)
+        if (tookMs > OBJECT_TIME * this.#timeoutMs) this.#slowAt = now
       }
       if (!this.#isOverloaded && (!this.#stands(now) || this.#sizeBytes === 0)) {
         this.#durations = 0
@@ -193,7 +209,7 @@ export class UploadBacklog {
   }
 
   get #sizeBytes(): number {
-    return this.#uploadingBytes + this.#waitingBytes()
+    return this.#uploading.sizeBytes + this.#waitingBytes()
   }
 
   get #lowMs(): number {
@@ -209,17 +225,6 @@ export class UploadBacklog {
     return Math.max(ONSET * this.#timeoutMs, this.#highMs)
   }
 
-  /** @returns the present time */
-  #add(count: number, sizeBytes: number): number {
-    const now = clock.monotonicMs()
-    this.#byteMs += this.#uploadingBytes * (now - this.#changedAt)
-    this.#countMs += this.#uploadCount * (now - this.#changedAt)
-    this.#changedAt = now
-    this.#uploadCount += count
-    this.#uploadingBytes += sizeBytes
-    return now
-  }
-
   #measure(sizeBytes: number, tookMs: number, loadBytes: number): void {
     // The past fades as the uploads under way are replaced, however quickly that happens.
     const kept = Math.exp(-sizeBytes / loadBytes)
@@ -229,8 +234,7 @@ export class UploadBacklog {
     this.#latencyMs = loadBytes <= LIGHT_BYTES ? tookMs : Math.min(tookMs, this.#latencyMs)
   }
 
-  #prove(movedBytes: number, tookMs: number): void {
-    const rate = movedBytes / tookMs
+  #prove(rate: number, tookMs: number): void {
     this.#provenRate = tookMs > this.#onsetMs ? rate : Math.max(rate, this.#provenRate)
   }
 

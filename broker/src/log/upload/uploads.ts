@@ -68,8 +68,8 @@ export class Uploads {
 
   /** Upkeep's objects are small while uploads lag, because a PUT shares the link until it ends. */
   get upkeepBytesMax(): number {
-    const { isOverloaded, pressure, windowBytes } = this.#backlog
-    return isOverloaded || pressure > 0 ? windowBytes : Number.POSITIVE_INFINITY
+    const { isLagging, windowBytes } = this.#backlog
+    return isLagging ? windowBytes : Number.POSITIVE_INFINITY
   }
 
   /** Sizes the window by the link's measured rate, so that two objects can be in flight. */
