@@ -227,15 +227,16 @@ class Run {
   }
 
   async #calmDown(): Promise<void> {
-    const { calmMBs, calmS, producers } = this.#scenario
+    const { calmMBs, calmS, longerS, producers } = this.#scenario
     if (producers === 0) return
     if (calmS > 0) {
       this.#crowd.offerMBs = calmMBs
       this.#newTally()
       await sleep(500 * calmS)
       const tally = this.#newTally()
-      await sleep(500 * calmS)
-      this.#figures.calmAckedMBs = tally.ackedBytes / 1e6 / (calmS / 2)
+      const measuredS = calmS / 2 + longerS
+      await sleep(1000 * measuredS)
+      this.#figures.calmAckedMBs = tally.ackedBytes / 1e6 / measuredS
       this.#figures.calmP90Ms = waitMs(tally, 0.9)
     }
     const begunAt = performance.now()

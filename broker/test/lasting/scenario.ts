@@ -26,6 +26,8 @@ export interface Scenario extends Link, CrowdSettings {
   /** Then producers offer this, and the replays stop. */
   readonly calmMBs: number
   readonly calmS: number
+  /** The calm load lasts so much longer, and is measured meanwhile. */
+  readonly longerS: number
 
   /** Consumers that read a backlog from the start, each with `replayWidth` partitions. */
   readonly replays: number
@@ -50,6 +52,7 @@ export const DEFAULTS: Scenario = {
   ...{ bufferMiB: 0, cacheMiB: 0, levelling: false },
   ...{ client: 'java', idempotent: true, producers: 8, width: 4, batchBytes: 6250, queued: 8 },
   ...{ offerMBs: 0.25, warmS: 15, loadS: 45, burst: 0, closes: false, calmMBs: 0, calmS: 0 },
+  longerS: 0,
   ...{
     replays: 0,
     replayWidth: 10,
@@ -91,7 +94,7 @@ export interface Figures {
   /** Without idempotence: batches that are stored again, or before an earlier one. */
   duplicates?: number
   overtakers?: number
-  /** The goodput and the 90th percentile of the waits in the second half of `calmS`. */
+  /** The goodput and the 90th percentile of the waits from the middle of `calmS` on. */
   calmAckedMBs?: number
   calmP90Ms?: number
   /** From the last offer until all batches are acknowledged. */

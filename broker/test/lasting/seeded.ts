@@ -31,7 +31,8 @@ export function drawCase(seed: number): Case {
       : { linkMBs: rateMBs, offerMBs: dice.pick([1.5, 2, 3]) * rateMBs }),
     batchBytes: Math.round((roundS * rateMBs * 1e6) / (producers * width)),
     ...{ queued: dice.pick([5, 6]), warmS: 40, loadS: 80, closes: dice.chance(60) },
-    ...{ calmMBs: 0.2 * rateMBs, calmS: 60 },
+    // The retries of one throttled PUT can take 10 s, which would be a third of a rate over 30 s.
+    ...{ calmMBs: 0.2 * rateMBs, calmS: 60, longerS: isThrottled ? 60 : 0 },
     ...{ replays: dice.whole(2, 5), replayWidth: dice.whole(2, 4), backlog: 16 },
     ...{ backlogBytes: rateMBs * 500_000, backlogSharing: dice.pick([1, 1, 4]) },
     ...{ pauseMs: dice.pick([2000, 5000, 10_000]) },
@@ -43,7 +44,7 @@ export function drawCase(seed: number): Case {
   return {
     scenario: drawn,
     least: {
-      // On so thin a link, one PUT of the broker's upkeep can last for all of `loadS`.
+      // The broker's upkeep also rewrites what the producers write.
       ...{ ackedMBs: (broker === 'own' ? 0.6 : 0.7) * rateMBs, fairness: 0.3 },
       calmAckedMBs: 0.8 * calmMBs,
       // Its round also has all that the producers write, so it cannot end during the load.
