@@ -57,7 +57,7 @@ export interface ProduceOptions {
    * The request's timeout. In an overload, the log takes only as many batches as it can commit well
    * within the shortest recent one, which it caps to 5 to 120 s. With Infinity the batch is not
    * refused for that, as `acks=0` needs. Default: 30 000, or Infinity once you have called ready()
-   * without a timeout. If you set it, bursts wait for the link's capacity.
+   * without a timeout. If you set it, the batch also waits while the link to the bucket is full.
    */
   timeoutMs?: number | undefined
   /**
