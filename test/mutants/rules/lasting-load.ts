@@ -53,7 +53,7 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a small transfer proves little about large ones beside it',
-    file: 'broker/src/log/link-load.ts',
+    file: 'broker/src/base/link-load.ts',
     find: 'Math.min(loadBytes, count * sizeBytes)',
     replacement: 'Math.max(loadBytes, count)',
     test: [RANKS_TEST, 'a small GET beside large ones'],

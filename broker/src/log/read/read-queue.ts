@@ -24,8 +24,8 @@
  */
 import type { BucketLoad, Priority } from 'waymark'
 import { clock, placesOfRead } from 'waymark/internal'
+import { LinkLoad, type Passage } from '../../base/link-load.ts'
 import type { MemoryShare } from '../../metrics/counts.ts'
-import { LinkLoad, type Passage } from '../link-load.ts'
 import { PIECE_BYTES, type Piece } from './piece.ts'
 import { isBefore, type Rank } from './read-rank.ts'
 

@@ -15,7 +15,7 @@
  */
 import type { BucketLoad } from 'waymark'
 import { clock } from 'waymark/internal'
-import { LinkLoad } from '../link-load.ts'
+import { LinkLoad } from '../../base/link-load.ts'
 
 /** The request timeout of Java, librdkafka and kafkajs. */
 const USUAL_TIMEOUT_MS = 30_000
