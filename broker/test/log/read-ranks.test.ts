@@ -243,6 +243,21 @@ test('the first GETs are few, until one of them has ended', async t => {
   assert.equal(begun.length, 1 + 16 + 4)
 })
 
+test('on a thin link, small pieces pass a large one for a while', async t => {
+  mockClock(t)
+  const { places, begun, run } = newPlaces()
+  run('new', 4)
+  places.enter({ rank: 'new', sizeBytes: 2 * MIB, sinceMs: 10 })
+  for (const sinceMs of [20_000, 30_000]) places.enter({ rank: 'new', sizeBytes: 1000, sinceMs })
+  t.mock.timers.tick(12_000)
+  for (const { end } of begun.splice(0)) end()
+  await nextTurn()
+  assert.deepEqual(
+    begun.map(({ turn }) => turn.sinceMs),
+    [20_000, 10, 30_000],
+  )
+})
+
 test('a piece that becomes new waits behind the new records that came before', async t => {
   mockClock(t)
   const { places, begun, run } = await heldPlaces()

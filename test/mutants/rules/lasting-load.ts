@@ -73,6 +73,13 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: [RANKS_TEST, 'a fetch that asks again'],
   },
   {
+    rule: 'small pieces pass a large one on a thin link',
+    file: 'broker/src/log/read/read-queue.ts',
+    find: 'indexOfDue(line, this.urgentBytes)',
+    replacement: 'indexOfDue(line, Infinity)',
+    test: [RANKS_TEST, 'small pieces pass a large one'],
+  },
+  {
     rule: 'a position among backlogs does not count among new records',
     file: 'broker/src/log/read/reservations.ts',
     find: "piece.rank !== 'new' || rank === 'new'",

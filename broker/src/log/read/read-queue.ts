@@ -17,6 +17,7 @@
  *  8. A link with the GETs of WAVE_MS under way is full, and leaves new records and backlogs two
  *     places each. GETs share it evenly, so more would all end late, and keep their places. While
  *     new records wait for it, backlogs keep one place.
+ *  9. A new or first piece that is large for the link lets smaller ones pass, for a limited time.
  *
  * No rank helps against GETs that were sent: they share the I/O threads and the link with that of a
  * new record, and a burst of them opens a connection each. So while new records are expected, later
@@ -185,7 +186,9 @@ export class ReadQueue<T extends Turn> {
 
   #admit(): void {
     for (let rank = this.#nextRank(); rank !== undefined; rank = this.#nextRank()) {
-      void this.#run(this.#lines[rank].shift() as T)
+      const line = this.#lines[rank]
+      const index = rank === 'later' ? 0 : indexOfDue(line, this.urgentBytes)
+      void this.#run(index === 0 ? (line.shift() as T) : line.splice(index, 1)[0])
     }
     const isFree = this.#wanted < PLACES || this.#isClosed
     while (this.#upkeep.length > 0 && (isFree || this.#places.upkeep < UPKEEP_PLACES_MIN)) {
@@ -259,6 +262,16 @@ export class ReadQueue<T extends Turn> {
 
 function hasBytes(share: MemoryShare): boolean {
   return share.usedBytes() < share.bytesMax
+}
+
+/** The index of the turn that is due first. Each full `shareBytes` of it delay it by one wave. */
+function indexOfDue(line: readonly Turn[], shareBytes: number): number {
+  let [index, dueMs] = [0, Number.POSITIVE_INFINITY]
+  for (let i = 0; i < line.length && line[i].sinceMs < dueMs; i++) {
+    const ms = line[i].sinceMs + WAVE_MS * Math.floor(line[i].sizeBytes / shareBytes)
+    if (ms < dueMs) [index, dueMs] = [i, ms]
+  }
+  return index
 }
 
 /** The index of the line's first turn that is younger than this one. */
