@@ -154,6 +154,20 @@ test('whoever asks first gets only its share of a short backlog, and all of an i
   assert.equal(takenOf('alone'), 20)
 })
 
+test('a refused batch is not held up by the later ones that have overtaken it', t => {
+  const scene = new Scene(t).overload(0)
+  const takes = (partition: string): boolean => scene.takes(offerOf('a', partition))
+  const results = Array.from({ length: 20 }, (_, i) => scene.shedder.admit(offerOf('a', `${i}`)))
+  scene.waitingBytes = 16 * MB
+  assert.equal(takes('last'), false)
+  for (const onResult of results) onResult?.()
+  scene.nowMs += 2000
+  scene.waitingBytes = 0
+  for (let i = 0; i < 20; i++) assert.ok(takes(`${i}`))
+  scene.waitingBytes = 16 * MB
+  assert.deepEqual([takes('new'), takes('last')], [false, true])
+})
+
 test('uploads lag for a while after a slow one, also without an overload', t => {
   const scene = new Scene(t)
   scene.upload(MB, 1900)

@@ -87,6 +87,13 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: ['broker/test/log/read-progress.test.ts', 'a position among backlogs'],
   },
   {
+    rule: "a producer's first partitions do not keep its last one waiting",
+    file: 'broker/src/log/upload/shedder.ts',
+    find: 'madeAt < producer.servedUpTo',
+    replacement: 'madeAt < 0',
+    test: [SHEDDING_TEST, 'the later ones that have overtaken it'],
+  },
+  {
     rule: 'no producer fills a short backlog alone',
     file: 'broker/src/log/upload/upload-backlog.ts',
     find: 'rate === 0 && pressure === 0',

@@ -28,6 +28,8 @@ const PLACE_KEPT = 4
 const SLOWEST_AT_FIRST = 3 / 4
 /** A batch may queue for so long. Its upload needs the rest, and more before an overload. */
 const QUEUE_TIME = { calm: 1 / 3, overloaded: 1 / 2 }
+/** Overtaken places catch up only below this pressure, because a wide producer has many. */
+const CATCH_UP_PRESSURE = 4
 
 /** One error serves all refusals, because a stack trace would be most of their cost. */
 export const SHED: KafkaError = new KafkaError(
@@ -48,6 +50,8 @@ interface Producer {
   readonly places: Map<string, Place>
   /** The bytes of its places, and of its batches under way. */
   sizeBytes: number
+  /** A batch that has waited since this time was taken, so older places have nothing ahead. */
+  servedUpTo: number
 }
 
 interface Place {
@@ -105,11 +109,14 @@ export class Shedder {
     const place = producer.places.get(offer.partition)
     if (this.#holdsBack(place, offer.batch, now)) return undefined
     const otherBytes = producer.sizeBytes - (place?.sizeBytes ?? 0)
-    const demandBytes = Math.min(otherBytes, place?.aheadBytes ?? otherBytes) + sizeBytes
-    if (needsRoom && !this.#isDue(demandBytes, now - (place?.madeAt ?? now))) {
+    const { madeAt = now, aheadBytes = otherBytes } = place ?? {}
+    const isOvertaken = madeAt < producer.servedUpTo && this.#backlog.pressure < CATCH_UP_PRESSURE
+    const demandBytes = sizeBytes + (isOvertaken ? 0 : Math.min(otherBytes, aheadBytes))
+    if (needsRoom && !this.#isDue(demandBytes, now - madeAt)) {
       this.refuse(offer)
       return undefined
     }
+    producer.servedUpTo = Math.max(producer.servedUpTo, madeAt)
     this.#add(producer, sizeBytes)
     if (place !== undefined) this.#forget(place)
     if (place?.line.pass(offer.batch, now)) {
@@ -189,7 +196,7 @@ export class Shedder {
 
   /** A new producer is kept only when it gets bytes. */
   #producerOf({ sender }: Offer): Producer {
-    return this.#producers.get(sender) ?? { sender, places: new Map(), sizeBytes: 0 }
+    return this.#producers.get(sender) ?? { sender, places: new Map(), sizeBytes: 0, servedUpTo: 0 }
   }
 
   #add(producer: Producer, sizeBytes: number): void {
