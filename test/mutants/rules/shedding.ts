@@ -16,7 +16,7 @@ export const SHEDDING_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a refused batch keeps its age',
     file: 'broker/src/log/upload/shedder.ts',
-    find: 'now - (place?.madeAt ?? now)',
+    find: 'now - madeAt',
     replacement: '0',
     test: [SHEDDING, 'producers get equal bytes'],
   },
