@@ -117,7 +117,12 @@ test('close() commits the batches that wait for the bucket', TIMEOUT, async () =
   using greedy = await WireClient.connect(kit.broker.address)
   const uploads = kit.bucket.hold(RECORD_PUTS)
   const flooding = flood(greedy, { producerId: await newProducerId(kit.broker.address) })
-  await until(async () => (await heldBytes(kit)) >= COUNT * (VALUE.length + 4096))
+  // close() drops a request that is still arriving, whose frame counts already. Decoded requests
+  // all hold the same bytes, 4096 more than their frames.
+  await until(async () => {
+    const eachBytes = (await heldBytes(kit)) / COUNT
+    return Number.isInteger(eachBytes) && eachBytes >= VALUE.length + 4096
+  })
   const closing = kit.broker.close()
   uploads.end()
   assert.ok((await flooding).every(({ baseOffset }, i) => baseOffset === i))
