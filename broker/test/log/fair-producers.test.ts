@@ -117,7 +117,9 @@ test('close() commits the batches that wait for the bucket', TIMEOUT, async () =
   using greedy = await WireClient.connect(kit.broker.address)
   const uploads = kit.bucket.hold(RECORD_PUTS)
   const flooding = flood(greedy, { producerId: await newProducerId(kit.broker.address) })
-  // close() drops a request that is still arriving, whose frame counts already. Decoded requests
+  // close() refuses the batches of a partition that is still being loaded.
+  await uploads.reached()
+  // It drops a request that is still arriving, whose frame counts already. Decoded requests
   // all hold the same bytes, 4096 more than their frames.
   await until(async () => {
     const eachBytes = (await heldBytes(kit)) / COUNT
