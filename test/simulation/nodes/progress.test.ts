@@ -13,10 +13,10 @@ const SEEDS = seedCount('WAYMARK_SLOW_SIM_SEEDS', 30)
 /**
  * They fail if a probe repeats its entries (1), if heartbeats wait behind a burst (1 and 7), if a
  * read's overdue question is forgotten (24), and if a former leader is given up too soon (1110).
- * In the last two, a burst waits for the bucket before its packets are lost. In the last one, a
- * closed socket loses a packet during that wait.
+ * In the next two, a burst waits for the bucket before its packets are lost, and in the second a
+ * closed socket loses a packet during that wait. In the last one, a member joins.
  */
-const FAILED_BEFORE = [1, 7, 24, 1110, 187294486, 31614478]
+const FAILED_BEFORE = [1, 7, 24, 1110, 187294486, 31614478, 276838198]
 
 test(`${SEEDS} slow clusters finish their calls, catch up and keep their leaders`, () =>
   runSeeds({

@@ -20,6 +20,8 @@ const TIMEOUTS = [
 ] as const
 
 export interface SlowCondition {
+  /** For a member that joins. Beside a quick one, the others would rightly count as unhealthy. */
+  readonly slowDown?: (node: SimNode) => void
   readonly kind: (typeof KINDS)[number]
   /** The longest time that a member needs to answer another, without queues. */
   readonly roundTripMs: number
@@ -65,6 +67,10 @@ export function impose(kind: SlowCondition['kind'], stage: Stage, dice: Dice): S
   const { electionTimeoutMs } = settings
   const severity = dice.pick([1, dice.between(0.3, 1)])
   const shareOfTimeout = (share: number): number => severity * share * electionTimeoutMs
+  const onEach = (roundTripMs: number, slowDown: (node: SimNode) => void): SlowCondition => {
+    for (const node of nodes) slowDown(node)
+    return { kind, roundTripMs, slowDown }
+  }
   tcp.sendBufferBytes = dice.pick([65_536, 4_194_304])
   // From 2 to 10 Mbit/s for two followers.
   if (kind.startsWith('thin')) tcp.bytesPerMs = dice.pick([125, 250, 625]) * (nodes.length - 1)
@@ -77,11 +83,13 @@ export function impose(kind: SlowCondition['kind'], stage: Stage, dice: Dice): S
       return { kind, roundTripMs: separate(stage, dice, shareOfTimeout(0.5)) }
     case 'disk':
       // A response may wait for a write and a sync in flight, and then for its own.
-      for (const node of nodes) node.diskDelayMs = shareOfTimeout(0.125)
-      return { kind, roundTripMs: shareOfTimeout(0.5) }
+      return onEach(shareOfTimeout(0.5), node => {
+        node.diskDelayMs = shareOfTimeout(0.125)
+      })
     case 'bucket':
-      for (const { bucket } of nodes) bucket.weather.latencyMs = severity * 700
-      return { kind, roundTripMs: 1 }
+      return onEach(1, ({ bucket }) => {
+        bucket.weather.latencyMs = severity * 700
+      })
     case 'event loop':
       for (const node of nodes) keepBusy(stage, node, dice.fork(), shareOfTimeout(0.25))
       return { kind, roundTripMs: shareOfTimeout(0.5) }

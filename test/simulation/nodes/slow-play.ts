@@ -168,9 +168,10 @@ class SlowPlay implements Record<Scene, () => Promise<void>> {
   }
 
   async members(): Promise<void> {
-    const { queue, operators } = this.#stage
+    const { queue, operators, nodes } = this.#stage
     queue.after(0, () => {
       operators.changeMembers()
+      for (const node of nodes) this.#condition.slowDown?.(node)
       operators.calm()
     })
     await this.#stage.pass(1)
