@@ -5,13 +5,19 @@
  * @slow
  */
 import test from 'node:test'
-import { expectCase } from './verdict.ts'
+import { drawCase } from './seeded.ts'
+import { expectBounds, expectCase } from './verdict.ts'
 
 test('the log keeps the rate of a thin link', () => expectCase('thin-link', 'log'))
 
 test('the broker keeps the rate of a thin link', () => expectCase('thin-link-plain', 'own'))
 
 test('no request of a sudden overload times out', () => expectCase('flood', 'log', 'own'))
+
+// The store repeats the first slow PUTs, so the first window takes the link twice as long.
+test('a batch that has waited at the gate does not wait for a busy link too', async () => {
+  await expectBounds(drawCase(1069494615), '1069494615')
+})
 
 test('a bucket that throttles gets larger objects', () => expectCase('slow-down', 'log', 'own'))
 

@@ -24,6 +24,13 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: [PRODUCERS_TEST, 'no request of a sudden overload times out'],
   },
   {
+    rule: 'a batch that has passed a full gate is uploaded at once',
+    file: 'broker/src/leaderless/produce/uploader.ts',
+    find: ' && this.#gate.sizeBytes === 0',
+    replacement: '',
+    test: [PRODUCERS_TEST, 'a batch that has waited at the gate'],
+  },
+  {
     rule: 'no batch passes one that waits at the gate',
     file: 'broker/src/leaderless/produce/upload-gate.ts',
     find: 'this.#queue.length === 0 && ',

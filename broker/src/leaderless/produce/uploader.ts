@@ -52,6 +52,7 @@ export class Uploader {
   readonly #interval: UploadInterval
   readonly #parts: LogParts<WritableStore>
   readonly #committer: Committer
+  readonly #gate: Pick<UploadGate<never>, 'sizeBytes'>
   /** The open section of each shard. One timer seals them all, so a request waits one interval. */
   readonly #open = new Map<number, Section>()
   #openBytes = 0
@@ -72,6 +73,7 @@ export class Uploader {
   ) {
     this.#parts = parts
     this.#committer = committer
+    this.#gate = gate
     this.#interval = new UploadInterval(parts.options.uploadIntervalMs, parts.store.host?.bucket)
     this.backlog = new UploadBacklog(
       () => gate.sizeBytes + this.#openBytes + this.#sealedBytes,
@@ -112,7 +114,9 @@ export class Uploader {
 
   get #mustWait(): boolean {
     const { uploads, backlog } = this
-    return uploads.isFull || (!uploads.isIdle && (this.#interval.isStretched || backlog.isBusy))
+    // Batches that have waited at the gate can no longer be refused, so they must not wait again.
+    const isBusy = backlog.isBusy && this.#gate.sizeBytes === 0
+    return uploads.isFull || (!uploads.isIdle && (this.#interval.isStretched || isBusy))
   }
 
   sealAll(): void {
