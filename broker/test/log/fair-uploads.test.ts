@@ -11,6 +11,7 @@ import { simulateClock } from '../../../test/support/simulated-clock.ts'
 import type { ExtentOwner } from '../../src/log/upload/extent-owner.ts'
 import { ShardLog } from '../../src/log/upload/shard-log.ts'
 import { UploadRounds } from '../../src/log/upload/upload-rounds.ts'
+import { UploadWindow } from '../../src/log/upload/upload-window.ts'
 import { Uploads } from '../../src/log/upload/uploads.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { TOPIC_ID } from './storage.ts'
@@ -36,6 +37,7 @@ class Scene {
   /** So many of the next uploads never end. */
   hanging = 0
   puts = 0
+  readonly bucket = { throttledPuts: 0, noteOverload: (): void => {} }
   readonly #link: Link
   readonly #uploads: Uploads
   readonly #runs: ShardLog[]
@@ -47,6 +49,7 @@ class Scene {
     const store = {
       writeRoomMax: 2 ** 24,
       shardCount: shards,
+      host: { bucket: this.bucket },
       route: ({ partition }: { partition: number }) => ({ shard: partition % shards }),
       partition: () => ({ preregisterObjects }),
       objects: { put: (_: string, pieces: Uint8Array[]) => this.#put(pieces) },
@@ -248,6 +251,31 @@ test('an upload that hangs does not stop another shard', async context => {
   const other = scene.greedy(20, { first: 1 })
   await run(sleep(5000))
   assert.ok(other.sizeBytes > 2 * OBJECT_BYTES, `${other.sizeBytes} bytes`)
+})
+
+test('while puts are throttled, a shard sends no small object behind a full one', async t => {
+  const putsOf = async (throttledPuts: number): Promise<number> => {
+    const scene = new Scene({ megabytes: 1000, latencyMs: 1000 })
+    await sleep(100)
+    scene.bucket.throttledPuts = throttledPuts
+    for (const bytes of [LARGE, LARGE, TINY]) void scene.produce(undefined, 0, bytes)
+    await sleep(500)
+    return scene.puts
+  }
+  const run = simulateClock(t)
+  assert.deepEqual([await run(putsOf(0)), await run(putsOf(1))], [2, 1])
+  await run(sleep(5000))
+})
+
+test('the shards gather one object together while the link has proven few bytes', async t => {
+  const run = simulateClock(t)
+  const window = new UploadWindow(OBJECT_BYTES, { isWaiting: () => true, onRoom: () => {} })
+  const upload = window.begin(OBJECT_BYTES)
+  await run(sleep(10))
+  upload.onEnded()
+  assert.equal(window.isNarrow, false)
+  window.bytesMax = 2 * OBJECT_BYTES
+  assert.equal(window.isNarrow, true)
 })
 
 test('on a busy link, a shard gathers batches until its upload has ended', async t => {

@@ -113,6 +113,16 @@ test('a position among backlogs does not count among new records', async t => {
   assert.deepEqual([behind.sinceMs, caughtUp.sinceMs], [0, clock.monotonicMs()])
 })
 
+test('a position among later extents does not count among first ones', async t => {
+  const { run, cache, rangeOf } = newScene(t, ROOMS.log)
+  await run(sleep(1))
+  const lost = cache.read(rangeOf('behind'), '', false, 0, 'later')
+  cache.reserve(lost, false)
+  await run(sleep(10_000))
+  assert.equal(lost.state, 'cancelled')
+  assert.equal(cache.read(rangeOf('behind'), '', false, 1, 'first').sinceMs, clock.monotonicMs())
+})
+
 test('a GET that was sent is kept for a consumer that has shown a long pause', async t => {
   const { run, fetch, countOf } = newScene(t, ROOMS.log)
   while (countOf('pausing') === 0) await run(fetch(['pausing']))

@@ -14,6 +14,7 @@ import { ExtentLoader } from '../../src/log/read/extent-loader.ts'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { ReadQueue, type Room, type Turn } from '../../src/log/read/read-queue.ts'
 import type { Rank } from '../../src/log/read/read-rank.ts'
+import type { Throttling } from '../../src/log/read/throttled-places.ts'
 import { sharesOf } from '../../src/memory/shares.ts'
 import { clientMemoryOf } from '../../src/network/client-memory.ts'
 import { RequestRoom } from '../../src/network/request-room.ts'
@@ -90,7 +91,7 @@ test('new records and first extents pass the backlog of another fetch', TIMEOUT,
 })
 
 /** Reads of a whole place each. */
-function newPlaces(room?: Room, bucket?: { throttledPuts: number }) {
+function newPlaces(room?: Room, bucket?: Throttling) {
   const begun: { turn: Turn; rank: Rank; priority: Priority; end(): void }[] = []
   const places = new ReadQueue(
     (turn, priority) => new Promise(end => begun.push({ turn, rank: turn.rank, priority, end })),
@@ -189,11 +190,12 @@ test('beside consumers of new records a backlog starts slowly, and leaves a quar
 
 test('backlogs give way while the bucket throttles puts, and recover', async t => {
   mockClock(t)
-  const bucket = { throttledPuts: 0 }
+  const bucket = { throttledPuts: 0, throttledRequests: 0 }
   const { begun, run } = await heldPlaces(undefined, bucket)
   run('later', 1000, 100)
   const tripAfter = async (throttledPuts: number, delayMs: number): Promise<number> => {
     bucket.throttledPuts += throttledPuts
+    bucket.throttledRequests += throttledPuts
     t.mock.timers.tick(delayMs)
     for (const { end } of begun.splice(0)) end()
     await nextTurn()
@@ -202,6 +204,27 @@ test('backlogs give way while the bucket throttles puts, and recover', async t =
   assert.deepEqual([await tripAfter(1, 0), await tripAfter(100, 0)], [64, 1])
   assert.deepEqual([await tripAfter(0, 10_000), await tripAfter(0, 25_000)], [4, 128])
   assert.equal(await tripAfter(1000, 60_000), 128, 'a burst long ago')
+})
+
+test('new records give way only while the bucket throttles both puts and GETs', async t => {
+  mockClock(t)
+  const bucket = { throttledPuts: 0, throttledRequests: 0 }
+  const { begun, run } = await heldPlaces(undefined, bucket)
+  const burstAfter = async (puts: number, gets: number): Promise<number> => {
+    bucket.throttledPuts += puts
+    bucket.throttledRequests += puts + gets
+    run('new', 200, 100)
+    const count = begun.length
+    while (begun.length > 0) {
+      for (const { end } of begun.splice(0)) end()
+      await nextTurn()
+    }
+    return count
+  }
+  assert.deepEqual([await burstAfter(0, 100), await burstAfter(0, 0)], [128, 128])
+  assert.equal(await burstAfter(100, 0), 128)
+  assert.equal(await burstAfter(100, 100), 1)
+  assert.equal(await burstAfter(100, 0), 101, 'each GET that ends adds half of its place')
 })
 
 test('a thin link gets the GETs of twelve seconds, and a far bucket all', async t => {
@@ -215,8 +238,8 @@ test('a thin link gets the GETs of twelve seconds, and a far bucket all', async 
     return begun.length
   }
   assert.deepEqual([await tripAfter(3000), await tripAfter(24_000)], [128, 64])
-  assert.equal(await tripAfter(200_000), 16, 'backlogs keep two places')
-  assert.deepEqual([await tripAfter(6000), await tripAfter(800)], [32, 128])
+  assert.equal(await tripAfter(200_000), 11, 'the least wave')
+  assert.deepEqual([await tripAfter(6000), await tripAfter(800)], [22, 128])
 })
 
 test('a small GET beside large ones does not make a thin link look wide', async t => {
@@ -273,6 +296,30 @@ test('a piece that becomes new waits behind the new records that came before', a
     begun.map(({ turn }) => turn === old),
     [false, true],
   )
+})
+
+test('a piece that becomes first waits behind the first extents that came before', async t => {
+  mockClock(t)
+  const { places, begun, run } = await heldPlaces()
+  const old: Turn = { rank: 'later', sizeBytes: MIB, sinceMs: -1 }
+  run('later', 16)
+  places.enter(old)
+  run('first', 1)
+  t.mock.timers.tick(1000)
+  places.raise(old, 'first')
+  for (const { end } of begun.splice(0)) end()
+  await nextTurn()
+  assert.deepEqual(
+    begun.map(({ turn }) => turn === old),
+    [false, true],
+  )
+})
+
+test('on a full link, later extents leave the second place to first ones', () => {
+  const { begun, run } = newPlaces()
+  run('later', 5, 4 * MIB)
+  run('first', 5)
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'lf')
 })
 
 test('on a thin link, only the first bytes of a fetch are new', () => {

@@ -10,6 +10,8 @@ const [THROTTLED, THROTTLED_PUTS, PUT_STEPS, PUT_PLACES, OVERLOADS, WORDS] = [0,
 
 /** The present load of the bucket. The counts wrap around, so ask only whether they change. */
 export interface BucketLoad {
+  /** Counts all requests that the bucket has answered with 429 or 503. */
+  readonly throttledRequests: number
   /** Counts the requests of `objects.put()` that the bucket has answered with 429 or 503. */
   readonly throttledPuts: number
   /** Grows while a request of `objects.put()` that is over a second old moves bytes. */
@@ -31,7 +33,6 @@ export class BucketSigns implements BucketLoad {
     this.words = words
   }
 
-  /** Requests that the bucket has answered with a demand for fewer of them. */
   get throttledRequests(): number {
     return Atomics.load(this.words, THROTTLED) >>> 0
   }

@@ -7,7 +7,7 @@
  *  1. New records have all places, and a share of the bytes, whatever backlogs have taken. They
  *     borrow the bytes of backlogs only while no backlog can use them.
  *  2. Backlogs get the places that new records leave, and a quarter unless the link is full. While
- *     the bucket throttles puts they get down to one GET, or their retries would starve writes.
+ *     the bucket throttles, both give way to writes (throttled-places.ts).
  *  3. First extents pass later ones, but only so many in a row, and within half of the bytes. So
  *     the oldest fetch gets all its pieces, and fetches do not wait for each other in a ring.
  *  4. A share is exceeded by at most one piece, so a piece of any size gets through.
@@ -16,19 +16,22 @@
  *  7. Nothing is read ahead while three quarters of the places are spoken for.
  *  8. A link with the GETs of WAVE_MS under way is full, and leaves new records and backlogs two
  *     places each. GETs share it evenly, so more would all end late, and keep their places. While
- *     new records wait for it, backlogs keep one place.
+ *     new records wait for it, backlogs keep one place. Later extents never have a second.
  *  9. A new or first piece that is large for the link lets smaller ones pass, for a limited time.
+ * 10. A position counts only in the rank in which it was taken. Otherwise a wide fetch, whose
+ *     pieces become urgent one by one, would stay ahead of all consumers that came after it.
  *
  * No rank helps against GETs that were sent: they share the I/O threads and the link with that of a
  * new record, and a burst of them opens a connection each. So while new records are expected, later
  * extents have a window. It starts with one GET, widens as GETs end, and leaves a quarter free.
  */
-import type { BucketLoad, Priority } from 'waymark'
+import type { Priority } from 'waymark'
 import { clock, placesOfRead } from 'waymark/internal'
 import { LinkLoad, type Passage } from '../../base/link-load.ts'
 import type { MemoryShare } from '../../metrics/counts.ts'
 import { PIECE_BYTES, type Piece } from './piece.ts'
 import { isBefore, type Rank } from './read-rank.ts'
+import { ThrottledPlaces, type Throttling } from './throttled-places.ts'
 
 const PLACES = 16
 const PLACES_AHEAD = 12
@@ -45,10 +48,6 @@ const EXPECTED_MS = 5000
 const IDLE_MS = 2000
 /** The window grows by this factor with each round trip. */
 const GROWTH = 8
-/** Each throttled put halves the places of backlogs, and they double again in this time. */
-const RECOVERY_MS = 5000
-/** These leave one GET. The count has no times, so more would slow a replay long after a burst. */
-const HALVINGS_MAX = 7
 const WAVE_MS = 12_000
 /** The limit until the first GET has ended. */
 const FIRST_WAVE_BYTES = 4 * 1024 * 1024
@@ -86,21 +85,19 @@ export class ReadQueue<T extends Turn> {
   #window = 0
   #widenedAtMs = Number.NEGATIVE_INFINITY
   #expectedUntilMs = Number.NEGATIVE_INFINITY
-  readonly #bucket: Pick<BucketLoad, 'throttledPuts'> | undefined
-  /** The last look at that count, and the places that it has left. */
-  #throttled = { puts: 0, atMs: Number.NEGATIVE_INFINITY, places: PLACES }
+  readonly #throttled: ThrottledPlaces
   #isClosed = false
 
   /** @param send has a place until it resolves, and never rejects */
   constructor(
     send: (turn: T, priority: Priority) => Promise<void>,
     room?: Room,
-    bucket?: Pick<BucketLoad, 'throttledPuts'>,
+    bucket?: Throttling,
   ) {
     const { newBytes = Infinity, backlogBytes = Infinity } = room ?? {}
     const bytes = this.#bytes
     this.#send = send
-    this.#bucket = bucket
+    this.#throttled = new ThrottledPlaces(PLACES, bucket)
     this.newRecords = { bytesMax: newBytes, usedBytes: () => Math.min(bytes.new, newBytes) }
     const usedBytes = (): number => bytes.first + bytes.later + Math.max(0, bytes.new - newBytes)
     this.backlogs = { bytesMax: backlogBytes, usedBytes }
@@ -134,8 +131,7 @@ export class ReadQueue<T extends Turn> {
   raise(turn: T, rank: Rank): void {
     if (!isBefore(rank, turn.rank) || !this.#withdraw(turn)) return
     turn.rank = rank
-    // A fetch whose pieces become new one by one would otherwise stay ahead of all later ones.
-    if (rank === 'new') turn.sinceMs = clock.monotonicMs()
+    turn.sinceMs = clock.monotonicMs()
     this.enter(turn)
   }
 
@@ -199,11 +195,15 @@ export class ReadQueue<T extends Turn> {
   }
 
   #nextRank(): Rank | undefined {
-    const newPlacesMax = this.#sentNewBytes < this.#waveBytes ? PLACES : FULL_LINK_PLACES
-    const hasNew = this.#lines.new.length > 0 && this.#places.new < newPlacesMax
+    const hasNew = this.#lines.new.length > 0 && this.#places.new < this.#newPlacesMax()
     if (hasNew && hasBytes(this.newRecords)) return 'new'
     if (!hasBytes(this.backlogs)) return undefined
     return this.#nextOfBacklogs() ?? (hasNew ? 'new' : undefined)
+  }
+
+  #newPlacesMax(): number {
+    const placesMax = this.#sentNewBytes < this.#waveBytes ? PLACES : FULL_LINK_PLACES
+    return Math.min(placesMax, this.#throttled.ofNewRecords())
   }
 
   /** The caller begins a turn of the result's rank. */
@@ -212,25 +212,17 @@ export class ReadQueue<T extends Turn> {
     const isLinkFull = this.#sent.sizeBytes >= this.#waveBytes
     const fullPlaces = this.#lines.new.length > 0 ? 1 : FULL_LINK_PLACES
     const placesMax = isLinkFull ? fullPlaces : Math.max(PLACES - places.new, BACKLOG_PLACES_MIN)
-    if (places.first + places.later >= Math.min(placesMax, this.#unthrottled())) return undefined
+    const takenPlaces = places.first + places.later
+    if (takenPlaces >= Math.min(placesMax, this.#throttled.ofBacklogs())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
-    const later = isNarrow ? undefined : this.#lines.later.at(0)
+    const later =
+      isNarrow || (isLinkFull && places.later >= 1) ? undefined : this.#lines.later.at(0)
     if (later === undefined) return first && 'first'
     if (first !== undefined && first.sinceMs < later.sinceMs) return 'first'
     const mayPass = this.#passes < PASSES_MAX && this.#bytes.first < this.backlogs.bytesMax / 2
     this.#passes = first !== undefined && mayPass ? this.#passes + 1 : 0
     return this.#passes > 0 ? 'first' : 'later'
-  }
-
-  /** The places that throttled puts leave to backlogs. */
-  #unthrottled(): number {
-    const last = this.#throttled
-    const [puts, atMs] = [this.#bucket?.throttledPuts ?? 0, clock.monotonicMs()]
-    const halvings = Math.min(HALVINGS_MAX, (puts - last.puts) >>> 0)
-    const places = last.places * 2 ** ((atMs - last.atMs) / RECOVERY_MS - halvings)
-    this.#throttled = { puts, atMs, places: Math.max(placesOfRead(1), Math.min(PLACES, places)) }
-    return this.#throttled.places
   }
 
   async #run(turn: T): Promise<void> {
@@ -243,6 +235,7 @@ export class ReadQueue<T extends Turn> {
     const end = this.#sent.begin(sizeBytes)
     await this.#send(turn, passes ? 'read' : 'backlog')
     this.#measure(end())
+    this.#throttled.onEnded(places)
     if (rank === 'new') this.#sentNewBytes -= sizeBytes
     else {
       this.#window = Math.min(PLACES_AHEAD, this.#window + (GROWTH - 1) * places)

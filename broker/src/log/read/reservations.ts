@@ -14,7 +14,7 @@
  */
 import { clock, type Timer } from 'waymark/internal'
 import type { ObjectRange, Piece } from './piece.ts'
-import type { Rank } from './read-rank.ts'
+import { isBefore, type Rank } from './read-rank.ts'
 
 /** A GET that was not sent is cheap to ask for again, so it expires sooner. */
 const QUEUED_MS = 3000
@@ -75,8 +75,8 @@ export class Reservations {
     if (all.length === 0) this.#lost.delete(objectId)
     if (askedAtMs - atMs > PAUSE_MS_MAX) return
     piece.pauseMs = askedAtMs - atMs
-    // A position among backlogs does not count among new records.
-    if (piece.rank !== 'new' || rank === 'new') piece.sinceMs = Math.min(sinceMs, askedAtMs)
+    // A position does not count in a more urgent rank.
+    if (!isBefore(piece.rank, rank)) piece.sinceMs = Math.min(sinceMs, askedAtMs)
   }
 
   /** Pins an arrived piece, if it is reserved and has room. @returns whether it is pinned */

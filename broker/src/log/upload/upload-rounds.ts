@@ -7,7 +7,7 @@ import { bodiesOf, type Extent, type ObjectBody } from './object-body.ts'
 import { STEP_WORK_MAX } from './open-objects.ts'
 import type { UploadInterval } from './upload-interval.ts'
 
-type Interval = Pick<UploadInterval, 'ms' | 'isStretched'>
+type Interval = Pick<UploadInterval, 'ms'>
 
 /** Takes a shard's open object. undefined: it has nothing to upload. */
 export type Seal = () => Sealed | undefined
@@ -48,7 +48,7 @@ export class UploadRounds {
    * @param isDisk a disk syncs one file after the other, so it gets one round at a time
    */
   constructor(interval: number | Interval, isDisk: boolean) {
-    this.#interval = typeof interval === 'number' ? { ms: interval, isStretched: false } : interval
+    this.#interval = typeof interval === 'number' ? { ms: interval } : interval
     this.#isDisk = isDisk
   }
 
@@ -106,8 +106,6 @@ export class UploadRounds {
     this.#isDue = false
     this.#timer = undefined
     if (this.#waiting.size === 0) return
-    // The end of the round under way schedules the next.
-    if (this.#underWay > 0 && this.#interval.isStretched) return
     const objects = this.#sealSome()
     const bodies = bodiesOf(objects.map(({ extents }) => extents))
     // The shards that are left have waited long enough, and begin their round in the next turn.

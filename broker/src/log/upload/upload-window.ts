@@ -80,8 +80,9 @@ export class UploadWindow {
     this.#users = users
   }
 
+  /** A small `bytesMax` makes it narrow too, or each shard would gather a slot beyond it. */
   get isNarrow(): boolean {
-    return this.#count <= NARROW_COUNT
+    return Math.min(this.#count, this.bytesMax / this.#objectBytesMax) <= NARROW_COUNT
   }
 
   /** The room of one object. A narrow window has this much gathered by all shards together. */

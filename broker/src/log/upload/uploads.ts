@@ -61,9 +61,9 @@ export class Uploads {
     this.#fitToLink()
   }
 
-  /** Whether an overloaded link is so busy that a further small object would gain nothing. */
+  /** Whether a further small object would gain nothing: the link is full, or puts are throttled. */
   get isBusy(): boolean {
-    return this.#backlog.isBusy
+    return this.#backlog.isBusy || this.interval.isStretched
   }
 
   /** Upkeep's objects are small while uploads lag, because a PUT shares the link until it ends. */

@@ -1,0 +1,68 @@
+/**
+ * The places that a throttling bucket leaves to GETs (read-queue.ts). The retries of many GETs
+ * would use up its requests, and so starve writes.
+ *
+ * Invariants
+ *  1. GETs give way only while puts are throttled, and each rank keeps one GET.
+ *  2. New records give way only while GETs are throttled too. S3 limits the two separately, so
+ *     fewer GETs may gain puts nothing.
+ */
+import type { BucketLoad } from 'waymark'
+import { clock, placesOfRead } from 'waymark/internal'
+
+/** Each throttled put halves the places, and they double again in this time. */
+const RECOVERY_MS = 5000
+/** These leave one GET. The count has no times, so more would slow a replay long after a burst. */
+const HALVINGS_MAX = 7
+/** Each other throttled request leaves this part of the places. */
+const KEPT = 3 / 4
+/** Each GET that ends adds this part of its own. */
+const GROWTH = 1 / 2
+
+export type Throttling = Pick<BucketLoad, 'throttledPuts' | 'throttledRequests'>
+
+export class ThrottledPlaces {
+  readonly #placesMax: number
+  readonly #bucket: Throttling
+  /** The last look at each count, and the places that it has left. */
+  #byPuts: { count: number; atMs: number; places: number }
+  #byOthers: { count: number; places: number }
+
+  constructor(placesMax: number, bucket: Throttling = { throttledPuts: 0, throttledRequests: 0 }) {
+    this.#placesMax = placesMax
+    this.#bucket = bucket
+    this.#byPuts = { count: 0, atMs: Number.NEGATIVE_INFINITY, places: placesMax }
+    this.#byOthers = { count: 0, places: placesMax }
+  }
+
+  ofBacklogs(): number {
+    const last = this.#byPuts
+    const [count, atMs] = [this.#bucket.throttledPuts, clock.monotonicMs()]
+    const halvings = Math.min(HALVINGS_MAX, (count - last.count) >>> 0)
+    const places = last.places * 2 ** ((atMs - last.atMs) / RECOVERY_MS - halvings)
+    this.#byPuts = { count, atMs, places: this.#limited(places) }
+    return this.#byPuts.places
+  }
+
+  ofNewRecords(): number {
+    return Math.max(this.ofBacklogs(), this.#ofOthers(0))
+  }
+
+  /** A GET with so many places has ended. */
+  onEnded(places: number): void {
+    this.#ofOthers(GROWTH * places)
+  }
+
+  #ofOthers(addedPlaces: number): number {
+    const last = this.#byOthers
+    const count = this.#bucket.throttledRequests - this.#bucket.throttledPuts
+    // The two counts do not rise in one step, so their difference may fall.
+    const throttled = Math.max(0, (count - last.count) | 0)
+    this.#byOthers = { count, places: this.#limited(last.places * KEPT ** throttled + addedPlaces) }
+    return this.#byOthers.places
+  }
+
+  #limited(places: number): number {
+    return Math.max(placesOfRead(1), Math.min(this.#placesMax, places))
+  }
+}
