@@ -259,7 +259,8 @@ test('the first GETs are few, until one of them has ended', async t => {
   const { begun, run } = newPlaces()
   run('new', 100)
   run('later', 100)
-  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'nnnnl')
+  run('first', 100)
+  assert.equal(begun.map(({ rank }) => rank[0]).join(''), 'nnnnf')
   t.mock.timers.tick(100)
   begun[0].end()
   await nextTurn()
@@ -353,6 +354,23 @@ test('a fetch that asks again, or reads ahead, gets no further urgent pieces', a
   // Java's consumer turns the order of its partitions.
   assert.deepEqual(await urgentOf(objects.toReversed()), ['0'])
   cache.close(new Error('the test is over'))
+})
+
+test('neighbouring extents share a large GET only on a link that is proven wide', async t => {
+  mockClock(t)
+  const { cache, loader } = newLoader(async () => new Uint8Array(1))
+  const piecesOf = async (objectId: string): Promise<number> => {
+    const wanted = [0, 1, 2, 3].map(i => {
+      const extent = { objectId, position: i * 500_000, sizeBytes: 500_000, objectSizeBytes: 9e7 }
+      return new Wanted(extent as ExtentLocation, i)
+    })
+    const coming = await inTurns(loader.asking(loader.newAttempt(), [wanted]))
+    await Promise.all([...coming].map(({ reading }) => reading))
+    await nextTurn()
+    return coming.size
+  }
+  assert.deepEqual([await piecesOf('first'), await piecesOf('second')], [2, 1])
+  cache.close()
 })
 
 test('a wide fetch fills no urgent rank', () => {

@@ -108,11 +108,18 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: [RANKS_TEST, 'a piece that becomes first'],
   },
   {
-    rule: 'later extents have one place on a full link',
+    rule: 'later extents leave a place to first ones on a full link',
     file: 'broker/src/log/read/read-queue.ts',
-    find: ' || (isLinkFull && places.later >= 1)',
-    replacement: '',
+    find: 'places.later >= fullPlaces - 1',
+    replacement: 'places.later >= fullPlaces',
     test: [RANKS_TEST, 'later extents leave the second place'],
+  },
+  {
+    rule: 'a thin link gets small ranges',
+    file: 'broker/src/log/read/extent-loader.ts',
+    find: 'joining(missing, cache.queue.urgentBytes)',
+    replacement: 'joining(missing)',
+    test: [RANKS_TEST, 'neighbouring extents share a large GET'],
   },
   {
     rule: 'new records give way to throttled puts',

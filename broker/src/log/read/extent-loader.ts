@@ -8,6 +8,8 @@
  *  2. A consumer's queued GETs count towards its next fetch, so asking again adds few.
  *  3. Asking again makes no more bytes urgent than asking once, or a wide fetch would soon have all
  *     its GETs ahead of other consumers'.
+ *  4. Extents are joined only up to the urgent bytes. On a thin link, a larger GET would keep its
+ *     consumer and those behind it waiting for long.
  */
 import { filtering, type Walk } from '../../base/in-slices.ts'
 import { Attempt, type AttemptOptions, type GetLimits, type Wanted } from './attempt.ts'
@@ -132,7 +134,7 @@ export class ExtentLoader {
   *#beginningGets(attempt: Attempt, missing: readonly Wanted[], coming?: Set<Piece>): Walk {
     const { cache } = this
     const isAhead = coming === undefined
-    const ranges = yield* joining(missing)
+    const ranges = yield* joining(missing, cache.queue.urgentBytes)
     const byObject = new Map<string, JoinedRange<Wanted>[]>()
     for (const range of ranges) {
       if (byObject.get(range.objectId)?.push(range) === undefined) {

@@ -25,15 +25,21 @@ export interface JoinedRange<T> extends ObjectRange {
   readonly parts: T[]
 }
 
-/** The ranges that cover all extents, by rank. */
-export function* joining<T extends Wanted>(wanted: readonly T[]): Walk<JoinedRange<T>[]> {
+/**
+ * The ranges that cover all extents, by rank.
+ * @param sizeBytesMax only a single extent makes a larger range
+ */
+export function* joining<T extends Wanted>(
+  wanted: readonly T[],
+  sizeBytesMax: number = Number.POSITIVE_INFINITY,
+): Walk<JoinedRange<T>[]> {
   const ranges: JoinedRange<T>[] = []
   const lastOfObject = new Map<string, JoinedRange<T>>()
   for (const part of yield* sorting(wanted, (a, b) => a.extent.position - b.extent.position)) {
     yield
     const { objectId, position, sizeBytes } = part.extent
     const last = lastOfObject.get(objectId)
-    if (last !== undefined && isNear(last, part.extent)) {
+    if (last !== undefined && isNear(last, part.extent, sizeBytesMax)) {
       last.sizeBytes = Math.max(last.sizeBytes, position + sizeBytes - last.position)
       last.rank = Math.min(last.rank, part.rank)
       last.parts.push(part)
@@ -91,8 +97,13 @@ function byPlace(a: ObjectRange, b: ObjectRange): number {
   return a.objectId < b.objectId ? -1 : 1
 }
 
-function isNear(range: ObjectRange, { position, sizeBytes }: ObjectRange): boolean {
+function isNear(
+  range: ObjectRange,
+  { position, sizeBytes }: ObjectRange,
+  bytesMax: number,
+): boolean {
   const gap = position - (range.position + range.sizeBytes)
   const gapMax = Math.min(GAP_BYTES_MAX, GAP_BYTES_FREE + GAP_RATIO * sizeBytes)
-  return gap <= gapMax && position + sizeBytes - range.position <= RANGE_BYTES_MAX
+  const joinedBytes = position + sizeBytes - range.position
+  return gap <= gapMax && joinedBytes <= Math.min(RANGE_BYTES_MAX, bytesMax)
 }

@@ -16,7 +16,7 @@
  *  7. Nothing is read ahead while three quarters of the places are spoken for.
  *  8. A link with the GETs of WAVE_MS under way is full, and leaves new records and backlogs two
  *     places each. GETs share it evenly, so more would all end late, and keep their places. While
- *     new records wait for it, backlogs keep one place. Later extents never have a second.
+ *     new records wait for it, backlogs keep one place. Their last one is for first extents.
  *  9. A new or first piece that is large for the link lets smaller ones pass, for a limited time.
  * 10. A position counts only in the rank in which it was taken. Otherwise a wide fetch, whose
  *     pieces become urgent one by one, would stay ahead of all consumers that came after it.
@@ -216,8 +216,8 @@ export class ReadQueue<T extends Turn> {
     if (takenPlaces >= Math.min(placesMax, this.#throttled.ofBacklogs())) return undefined
     const isNarrow = places.later >= this.#window && clock.monotonicMs() < this.#expectedUntilMs
     const first = this.#lines.first.at(0)
-    const later =
-      isNarrow || (isLinkFull && places.later >= 1) ? undefined : this.#lines.later.at(0)
+    const isReserved = isLinkFull && places.later >= fullPlaces - 1
+    const later = isNarrow || isReserved ? undefined : this.#lines.later.at(0)
     if (later === undefined) return first && 'first'
     if (first !== undefined && first.sinceMs < later.sinceMs) return 'first'
     const mayPass = this.#passes < PASSES_MAX && this.#bytes.first < this.backlogs.bytesMax / 2
