@@ -267,6 +267,22 @@ test('while puts are throttled, a shard sends no small object behind a full one'
   await run(sleep(5000))
 })
 
+test('while the bucket throttles, no object is cut short before its round', async t => {
+  const putsOf = async (throttledPuts: number): Promise<number> => {
+    const scene = new Scene({ megabytes: 1000, latencyMs: 10 }, 2)
+    await sleep(100)
+    scene.bucket.throttledPuts = throttledPuts
+    for (const bytes of [TINY, LARGE]) {
+      for (const partition of [0, 1]) void scene.produce({}, partition, bytes)
+      await sleep(50)
+    }
+    return scene.puts
+  }
+  const run = simulateClock(t)
+  assert.deepEqual([await run(putsOf(0)), await run(putsOf(1))], [4, 2])
+  await run(sleep(5000))
+})
+
 test('the shards gather one object together while the link has proven few bytes', async t => {
   const run = simulateClock(t)
   const window = new UploadWindow(OBJECT_BYTES, { isWaiting: () => true, onRoom: () => {} })

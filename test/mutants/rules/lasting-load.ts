@@ -143,6 +143,13 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: ['broker/test/log/fair-uploads.test.ts', 'while puts are throttled'],
   },
   {
+    rule: 'no object is cut short while the bucket throttles',
+    file: 'broker/src/log/upload/uploads.ts',
+    find: 'if (this.interval.isStretched) return',
+    replacement: '',
+    test: ['broker/test/log/fair-uploads.test.ts', 'no object is cut short'],
+  },
+  {
     rule: 'the shards gather one object together on a thin link',
     file: 'broker/src/log/upload/upload-window.ts',
     find: 'Math.min(this.#count, this.bytesMax / this.#objectBytesMax)',

@@ -88,6 +88,8 @@ export class Uploads {
   }
 
   #cutShort(): void {
+    // A bucket that throttles counts requests, so small objects would only slow it further.
+    if (this.interval.isStretched) return
     if (this.window.isNarrow && this.window.hasRoom()) for (const run of this.runs) run.cutShort()
   }
 
