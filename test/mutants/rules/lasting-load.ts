@@ -14,7 +14,7 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     file: 'broker/src/log/upload/shedder.ts',
     find: 'if (this.#backlog.isOverloaded) return !this.#isClosed',
     replacement: '',
-    test: [PRODUCERS_TEST, 'the log keeps the rate of a thin link'],
+    test: [PRODUCERS_TEST, 'the broker keeps the rate of a thin link'],
   },
   {
     rule: 'the log uploads no more than its link is proven to carry',
