@@ -37,7 +37,7 @@ const SHARDS_AT_ONCE = { limit: 4, keepGoing: true }
 export interface Source extends Extent {
   /** From the bucket, and not checked yet. */
   bytes?: Buffer | undefined
-  /** Its batches, known to be good. A source that lacks them after commit() has stayed. */
+  /** The extent's verified batches. A source that lacks them after commit() has stayed. */
   pieces?: readonly Uint8Array[] | undefined
   /** It has stayed for an error of the bucket, and is not known to be lost or corrupt. */
   hasOutage?: boolean
@@ -190,7 +190,7 @@ export async function epochsOf<P extends MaintainedPartition>(
   return epochs
 }
 
-/** Those of the sources that are still extents of their logs. */
+/** Returns the sources that are still extents of their logs. */
 export async function livingOf<T extends { partition: MaintainedPartition; source: Extent }>(
   { store, reading }: Host,
   all: readonly T[],

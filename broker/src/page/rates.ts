@@ -16,7 +16,7 @@ export interface Traffic {
 
 export const NO_TRAFFIC: Traffic = { recordsIn: 0, bytesIn: 0, bytesOut: 0 }
 
-/** Of every topic that exists; null: it could not be read. */
+/** The traffic of every topic that exists, or null if it could not be read. */
 type Totals = ReadonlyMap<string, Traffic | null>
 
 export class Rates {

@@ -137,7 +137,7 @@ export class ProducedBatch extends QueuedBatch {
 }
 
 export class LeaderlessBatch extends QueuedBatch {
-  /** That of its partition, as of its result. */
+  /** The partition's start offset, as the batch's result reported it. */
   startOffset = -1
   readonly #intake: BrokerIntake
   readonly #partition: number

@@ -60,7 +60,7 @@ export class ConfigReader {
     return this.#resolved(name, key => !skipped.includes(key) && name + key !== '$schema')
   }
 
-  /** Those of the fields of a section that the file has. */
+  /** Returns the named fields of a section, as far as the file has them. */
   protected pick(section: string, names: readonly string[]): Json {
     return this.#resolved(section, key => names.includes(key)) ?? {}
   }

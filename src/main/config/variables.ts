@@ -5,7 +5,7 @@ const VARIABLE = /\$\$(?=[{(A-Za-z_])|\$(\{[^}]*\}?|[A-Za-z_]\w*)/g
 /** A random secret may have a `$`. There a bare name is the whole value, or in capitals. */
 const IN_SECRET =
   /\$\$(?=\{)|\$(\{[^}]*\}|(?<=^\$)(?:\{.*|[A-Za-z_]\w*$)|(?<!\$\$)[A-Z][A-Z\d_]{3,}\b)/g
-/** Those of Kubernetes, PowerShell, Windows and templates must not become a token or a path. */
+/** Variables of Kubernetes, PowerShell, Windows and templates must not become tokens or paths. */
 const FOREIGN =
   /(?<!\$)\$\([\w ./<-]+\)|^\$env:|^%\w+%$|%(?![\dA-F]{2})[A-Z]\w{2,}%|\{\{[^{}]*\}\}|<%[^%]*%>/
 

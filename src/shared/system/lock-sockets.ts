@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { invalidRequest } from '../../codec/errors.ts'
 import { hostName } from './host.ts'
 
-/** Of the directory of sockets, after the name of the locked file. */
+/** The directory of sockets has the name of the locked file, with this suffix. */
 export const SOCKETS_SUFFIX = '.sockets'
 /** The process of such a socket has yet to look for other holders. */
 const NEW_SUFFIX = '.new'

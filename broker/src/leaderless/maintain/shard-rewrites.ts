@@ -1,5 +1,5 @@
 /**
- * What maintain() knows of one shard during one term of its leader. It also moves the shard's
+ * The state of maintain() for one shard and one term of its leader. It also moves the shard's
  * extents out of wasteful objects. Those have no footer, so that takes a walk through all logs.
  *
  * Invariant: while a survey counts, each log that a call names is walked for the objects that its

@@ -22,7 +22,7 @@ export interface Received extends Entry {
   readonly result: Promise<ProduceResult>
   /** false: `batch` is still a view on the caller's buffer. */
   isCopy: boolean
-  /** Its part of the log's memory. */
+  /** The batch's part of the log's memory. */
   heldBytes: number
   isSettled: boolean
   /** The batch's time after its check. */
@@ -33,7 +33,7 @@ export interface Received extends Entry {
 export interface Origin extends Pick<Offer, 'retriesSafely' | 'connection'> {
   /** It is infinite if the request must not be refused. */
   readonly timeoutMs: number
-  /** Its client is known never to give other records the same sequences. */
+  /** The client is known never to give other records the same sequences. */
   readonly isTrusted: boolean
   /** The requests of a sender keep their order in the queue. */
   readonly sender: object

@@ -1,4 +1,4 @@
-/** What the uploader and its committer need, in a LeaderlessLog and in Waymark's own broker. */
+/** The dependencies of the uploader and its committer, in a LeaderlessLog and in the broker. */
 import type { LongWork } from '../../base/long-work.ts'
 import type { PieceCache } from '../../log/read/piece-cache.ts'
 import type { Uploads } from '../../log/upload/uploads.ts'

@@ -38,7 +38,7 @@ export const REMOVED: Fingerprint = { checksum: Number.NaN, digest: undefined }
 export interface Retry {
   /** The CRC in its header. Most clients repeat a batch byte for byte, and need no digest. */
   readonly checksum: number
-  /** Its client is known to give other records other sequences. */
+  /** The batch's client is known to give other records other sequences. */
   readonly isTrusted: boolean
   read(): RecordBatch | Promise<RecordBatch>
 }
