@@ -12,6 +12,10 @@
  *   WAYMARK_SOAK_MB_PER_S  The producers' rate. The machine holds it if they do not stay behind.
  *                          At a low rate the caches fill so slowly that memory seems to grow.
  *
+ * The soak needs a machine that carries more than its rate, and one core carries only about 7 MB/s.
+ * The producers then never catch up, and MinIO, which shares the core, stays slow. Maintenance and
+ * the replay give way to the producers, so the wait for them fails.
+ *
  * The samples and the brokers' warnings are written to .build/leaderless-soak.log.
  * @slow
  * @release
