@@ -34,6 +34,8 @@ export class Family {
   }
   /** A copy began without any row of these, while only some shards of its source had one. */
   readonly #missedByCopies = new Set<string>()
+  /** These began without objects that they need. Only their copies may accept missing ones. */
+  readonly #incomplete = new Set<Cluster>()
   readonly #site: Site
   readonly #killsLoads: boolean
 
@@ -61,11 +63,15 @@ export class Family {
     await this.#start(machines)
   }
 
-  restore(source: Cluster, at: RestorePoint): Promise<Cluster> {
+  async restore(source: Cluster, at: RestorePoint): Promise<Cluster> {
     this.counts.restores++
     this.#site.trace(() => `-- ${source.name} is restored at ${JSON.stringify(at)}`)
-    const restore = { sourceId: source.file.clusterId, at, isPartial: false, acceptsStale: true }
-    return this.#copy(source, this.#addMachine(source, 1, { restore }))
+    const acceptsMissing = this.#incomplete.has(source)
+    const sourceId = source.file.clusterId
+    const restore = { sourceId, at, isPartial: false, acceptsStale: true, acceptsMissing }
+    const copy = await this.#copy(source, this.#addMachine(source, 1, { restore }))
+    if (acceptsMissing) this.#incomplete.add(copy)
+    return copy
   }
 
   /** The load may be killed. @param isOld the dump is older than garbageDelayMs */
@@ -73,6 +79,7 @@ export class Family {
     const { dice, trace } = this.#site
     const { factor } = load
     const { source, at } = load.dump
+    load.acceptsMissing = isOld || this.#incomplete.has(source)
     this.counts[factor === 1 ? 'loads' : 'splits']++
     trace(() => `-- ${source.name} is split by ${factor} at ${JSON.stringify(at)}`)
     const machine = this.#addMachine(source, factor, {
@@ -85,6 +92,7 @@ export class Family {
     const isRunning = source.machines.some(({ isSupervised }) => isSupervised)
     const copy = await (isRunning ? this.#copy(source, machine) : this.#start([machine], isOld))
     this.counts.refusedStarts += load.refusedStarts
+    if (load.hasMissedObjects) this.#incomplete.add(copy)
     return copy
   }
 

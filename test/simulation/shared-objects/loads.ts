@@ -49,6 +49,10 @@ export class Load {
     this.factor = factor
   }
 
+  get hasMissedObjects(): boolean {
+    return /the bucket lacks \d+ object/.test(String(this.warnings))
+  }
+
   /** One attempt, in one life of the machine. */
   async run(io: IoRunner, options: CheckedOptions): Promise<void> {
     if (this.#hasReadRows) {

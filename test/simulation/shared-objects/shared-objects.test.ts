@@ -31,6 +31,7 @@ test('shared objects stay while needed, through crashes, restores, splits and re
 test('old dumps, restarted sources and killed loads lose nothing without a warning', () =>
   runSeeds({
     count: seedCount('WAYMARK_SHARING_SEEDS', 20),
+    failedBefore: [14],
     least: { oldDumps: 0.5, hiddenRelatives: 0, refusedRetirements: 0, refusedStarts: 0 },
     run: seed => withTranscript(simulateSharing(seed, true)),
   }))

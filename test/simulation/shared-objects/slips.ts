@@ -44,9 +44,8 @@ export class Slips {
 
     const isWhole = copy.objectIds.every(id => family.bucket.objectIds.has(id))
     const load = new Load(dump, factor)
-    load.acceptsMissing = true
     const loaded = await family.load(load, true)
-    if (!isWhole) assert.match(String(load.warnings), /the bucket lacks \d+ object/)
+    if (!isWhole) assert.ok(load.hasMissedObjects, `no warning of lost objects: ${load.warnings}`)
     await family.compareRows(source, loaded)
     this.counts.oldDumps++
     if (/now related/.test(String(load.warnings))) this.counts.hiddenRelatives++
