@@ -9,8 +9,10 @@
 
 /** A request of up to this size takes the time of a request, whatever its bytes. */
 const SMALL_BYTES = 256 * 1024
-/** Each class of sizes ends at twice the one before; the last at 16 MiB. */
-const SIZE_CLASSES = 7
+/** Tails are tiny and frequent. By their pace, each larger put on a thin link would look slow. */
+const SMALL_PUT_BYTES = 64 * 1024
+/** Each class of sizes ends at twice the one before; the last one of puts at 16 MiB. */
+const SIZE_CLASSES = 9
 const METHODS = ['put', 'range', 'get', 'head', 'list'] as const
 
 /** No request is slow before this time. */
@@ -58,23 +60,27 @@ export class RequestPaces {
 
   /** A request begins, and adds to the budget of its class. */
   begin(method: PacedMethod, sizeBytes: number): Pace {
-    const doublings = Math.ceil(Math.log2(Math.max(1, sizeBytes / SMALL_BYTES)))
+    const smallBytes = method === 'put' ? SMALL_PUT_BYTES : SMALL_BYTES
+    const doublings = Math.ceil(Math.log2(Math.max(1, sizeBytes / smallBytes)))
     const number = METHODS.indexOf(method) * SIZE_CLASSES + Math.min(doublings, SIZE_CLASSES - 1)
     const at = CLASSES_AT + number * CLASS_WORDS
     if (Atomics.load(this.words, at + DEBT) > 0) Atomics.sub(this.words, at + DEBT, 1)
-    return new Pace(this, at, sizeBytes)
+    return new Pace(this, at, sizeBytes, sizeBytes > smallBytes)
   }
 }
 
 /** The pace of one request's class. */
 export class Pace {
+  /** Whether the request's bytes, and not the round trip, decide its time. */
+  readonly isBulk: boolean
   readonly #paces: RequestPaces
   readonly #words: Int32Array
   readonly #at: number
   readonly #sizeBytes: number
   readonly #beganWarm: boolean
 
-  constructor(paces: RequestPaces, at: number, sizeBytes: number) {
+  constructor(paces: RequestPaces, at: number, sizeBytes: number, isBulk: boolean) {
+    this.isBulk = isBulk
     this.#paces = paces
     this.#words = paces.words
     this.#at = at
@@ -85,11 +91,6 @@ export class Pace {
   /** Whether the usual time of such a request is known. */
   get isKnown(): boolean {
     return this.#beganWarm && this.#ms(USUAL) > 0
-  }
-
-  /** Whether the request's bytes, and not the round trip, decide its time. */
-  get isBulk(): boolean {
-    return this.#sizeBytes > SMALL_BYTES
   }
 
   /** As TCP's timeout (RFC 6298), but twice the usual time at least. */

@@ -161,6 +161,13 @@ test('a bulk transfer on a slow link gets one copy, and another only if both are
   assert.deepEqual(await play(putLarge, ...Array(4).fill({ ms: 9000, moves: true })), [0, 400])
 })
 
+test('tiny puts do not make one of 200 kB on a thin link look slow', async context => {
+  const { play, usually, put } = newScene(context)
+  await usually(put)
+  const putObject = () => put(new Uint8Array(200_000))
+  assert.deepEqual(await play(putObject, ...Array(4).fill({ ms: 2400, moves: true })), [0])
+})
+
 test('a call fails only when all its requests have, or at its signal', async context => {
   const { bucket, sent, play, usually, finish, get } = newScene(context)
   await usually(get)
