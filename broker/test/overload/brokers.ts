@@ -39,7 +39,7 @@ export const TOPICS = {
   both: { live: {}, leaderless: { [LEADERLESS]: 'true' } },
 } as const
 
-const USUAL = { own: ownBroker(TOPICS.led), example: exampleBroker() }
+const USUAL = { own: ownBroker(TOPICS.led), example: exampleBroker(inTurns()) }
 export const ALL_BROKERS: Readonly<Record<string, BrokerKind>> = {
   ...USUAL,
   leaderless: ownBroker(TOPICS.leaderless),
@@ -70,7 +70,18 @@ export const SPREADING_BROKERS: typeof BROKERS = {
   spreading: exampleBroker((brokerIds, _, partition) => brokerIds[partition % brokerIds.length]),
 }
 
-function exampleBroker(assign?: Parameters<typeof createBroker>[4]): BrokerKind {
+type Assign = NonNullable<Parameters<typeof createBroker>[4]>
+
+/** Each node gets a third of the clients. The example's hash would spare the bad link. */
+function inTurns(): Assign {
+  const clients: string[] = []
+  return (brokerIds, client) => {
+    if (!clients.includes(client)) clients.push(client)
+    return brokerIds[clients.indexOf(client) % brokerIds.length]
+  }
+}
+
+function exampleBroker(assign: Assign): BrokerKind {
   return {
     storeOptions: { sharedObjects: true },
     hasNewRequests: false,

@@ -40,7 +40,7 @@ export async function startCluster(
         ...{ dataDir: `${world.directory}/node-${nodeId}`, objectStore: buckets[i] },
         ...{ shards: SHARDS.length, workers: 1, ioThreads: { min: 1, max: 1 }, durability: 'os' },
         ...{ openTimeoutMs: 120_000, ...kind.storeOptions },
-        ...(nodes > 1 && { cluster: { nodeId, listen, members } }),
+        ...(nodes > 1 && { cluster: { nodeId, listen, members, rack: `zone-${i}` } }),
       })
       ends.add(() => closeAnyway(store))
       return store

@@ -111,7 +111,9 @@ async function playUntilRead(
   ): Promise<void> => {
     const { client, hasKeys } = group
     const session = sessions.get(`${client.name} ${topic}`) as Session
-    const send = await session.producer({ ...group, clientId })
+    // Without a zone, a hash would give the bad link far more or less than its share.
+    const zone = topic === 'leaderless' && nodes > 1 ? `,zone=zone-${index % nodes}` : ''
+    const send = await session.producer({ ...group, clientId: clientId + zone })
     await sleep((index * RAMP_MS) / stories.length)
     const [calls, length] = client.batchesItself ? [records, 1] : [1, records]
     let made = 0
