@@ -20,6 +20,7 @@ const OBJECT_BYTES = 8 * 1024 * 1024
 const LARGE = new Uint8Array(900_000)
 const TINY = LARGE.subarray(0, 70)
 const STEP_MS = 10
+const USERS = { isWaiting: () => true, slowSteps: () => 0, onRoom: () => {} }
 
 const sleep = (ms: number): Promise<void> => new Promise(done => void clock.setTimeout(done, ms))
 
@@ -59,7 +60,7 @@ class Scene {
     this.#uploads = new Uploads(store, OBJECT_BYTES)
     this.#runs = Array.from({ length: shards }, (_, shard) => {
       const [rounds, options] = [
-        new UploadRounds(250, false),
+        new UploadRounds({ ms: 250, mustYield: ms => this.#uploads.interval.mustYield(ms) }, false),
         { objectBatchesMax: Number.MAX_SAFE_INTEGER, objectBytesMax: OBJECT_BYTES },
       ]
       return new ShardLog(store, { shard, term: 1 }, this.#uploads, rounds, options)
@@ -253,6 +254,18 @@ test('an upload that hangs does not stop another shard', async context => {
   assert.ok(other.sizeBytes > 2 * OBJECT_BYTES, `${other.sizeBytes} bytes`)
 })
 
+test('an idle shard passes a full window only when its uploads stand still', async t => {
+  const run = simulateClock(t)
+  let steps = 0
+  const window = new UploadWindow(OBJECT_BYTES, { ...USERS, slowSteps: () => steps })
+  const upload = window.begin(OBJECT_BYTES)
+  for (; steps < 10; steps++) await run(sleep(1000))
+  assert.equal(window.hasRoom(true), false)
+  await run(sleep(4500))
+  assert.deepEqual([window.hasRoom(true), window.hasRoom(false)], [true, false])
+  upload.onEnded()
+})
+
 test('while puts are throttled, a shard sends no small object behind a full one', async t => {
   const putsOf = async (throttledPuts: number): Promise<number> => {
     const scene = new Scene({ megabytes: 1000, latencyMs: 1000 })
@@ -265,6 +278,24 @@ test('while puts are throttled, a shard sends no small object behind a full one'
   const run = simulateClock(t)
   assert.deepEqual([await run(putsOf(0)), await run(putsOf(1))], [2, 1])
   await run(sleep(5000))
+})
+
+test('while the bucket throttles, a round waits for an old upload of another shard', async t => {
+  const putsOf = async (throttledPuts: number): Promise<number[]> => {
+    const scene = new Scene({ megabytes: 1000, latencyMs: 4000 }, 2)
+    void scene.produce({}, 0, TINY)
+    await sleep(3000)
+    scene.bucket.throttledPuts = throttledPuts
+    void scene.produce({}, 1, TINY)
+    await sleep(500)
+    const early = scene.puts
+    await sleep(1000)
+    return [early, scene.puts]
+  }
+  const run = simulateClock(t)
+  assert.deepEqual(await run(putsOf(0)), [2, 2])
+  assert.deepEqual(await run(putsOf(2)), [1, 2])
+  await run(sleep(10_000))
 })
 
 test('while the bucket throttles, no object is cut short before its round', async t => {
@@ -285,7 +316,7 @@ test('while the bucket throttles, no object is cut short before its round', asyn
 
 test('the shards gather one object together while the link has proven few bytes', async t => {
   const run = simulateClock(t)
-  const window = new UploadWindow(OBJECT_BYTES, { isWaiting: () => true, onRoom: () => {} })
+  const window = new UploadWindow(OBJECT_BYTES, USERS)
   const upload = window.begin(OBJECT_BYTES)
   await run(sleep(10))
   upload.onEnded()

@@ -196,6 +196,25 @@ test('a waiting client is told in time of a slow upload, but not of an outage', 
   shedder.close()
 })
 
+test('a waiting client is told in time if a throttling bucket stores other uploads', async t => {
+  const run = simulateClock(t)
+  const isToldIf = async (isStored: boolean, isStretched: boolean): Promise<boolean> => {
+    const backlog = new UploadBacklog(() => 0, { ms: 250, isStretched })
+    const shedder = new Shedder(backlog)
+    const onOverdue = t.mock.fn()
+    await run(sleep(20_000))
+    shedder.admit(waiting({ onOverdue }))
+    await run(sleep(20_000))
+    backlog.begin(MB)(isStored)
+    await run(sleep(9000))
+    shedder.close()
+    return onOverdue.mock.callCount() > 0
+  }
+  assert.equal(await isToldIf(true, true), true)
+  assert.equal(await isToldIf(false, true), false)
+  assert.equal(await isToldIf(true, false), false)
+})
+
 test('a backlog that stands narrows the window of a link that has proven little', t => {
   const scene = new Scene(t)
   scene.backlog.begin(300_000)
@@ -553,6 +572,29 @@ test('a sender whose request has expired keeps its turn', async t => {
   assert.equal(await pass(1, 2), 'busy1 busy2')
   add('again', unlucky, requestOf(9000))
   assert.equal(await pass(1, 2), 'again busy3')
+})
+
+test('an object yields to an older upload only while that may be throttled', t => {
+  const scene = new Scene(t)
+  const bucket = { throttledPuts: 0 }
+  const interval = new UploadInterval(250, bucket)
+  const yieldsAfter = (seconds: number, throttled: number, sinceMs = 1): boolean => {
+    for (let second = 0; second < seconds; second++) {
+      scene.nowMs += 1000
+      bucket.throttledPuts += throttled
+      interval.mustYield(sinceMs)
+    }
+    return interval.mustYield(sinceMs)
+  }
+  const end = interval.begin()
+  assert.equal(yieldsAfter(1, 2), false, 'the upload is young')
+  assert.equal(yieldsAfter(5, 2), true)
+  assert.equal(yieldsAfter(1, 2, 0), false, 'the object has waited for longer')
+  assert.equal(yieldsAfter(4, 0), true, 'the upload is in its backoff')
+  assert.deepEqual([yieldsAfter(3, 0), interval.isStretched], [false, true], 'it hangs')
+  assert.equal(yieldsAfter(1, 2), true)
+  end()
+  assert.equal(yieldsAfter(1, 2), false)
 })
 
 test('the interval grows while puts are throttled, and returns afterwards', t => {

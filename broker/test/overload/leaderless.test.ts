@@ -7,7 +7,7 @@
 import test from 'node:test'
 import { ALL_BROKERS, ownBroker, TOPICS } from './brokers.ts'
 import { KAFKAJS } from './kafkajs-client.ts'
-import { allModesOf, LOAD } from './matrix.ts'
+import { allModesOf, LOAD, PRODUCERS, restampingCase } from './matrix.ts'
 import { expectRules } from './rules.ts'
 import { inVirtualTime } from './worlds.ts'
 
@@ -21,6 +21,15 @@ const CROWD = {
 
 test('one of three nodes is overloaded, and has both kinds of topic', t =>
   expectRules(t, inVirtualTime, { ...THIN, nodes: 3, broker: ALL_BROKERS['two-topic'] }))
+
+test('both kinds of topic share a thin link so evenly that hardly a send fails', t =>
+  expectRules(t, inVirtualTime, restampingCase(ALL_BROKERS['two-topic'], KAFKAJS)))
+
+test('neither kind of topic takes all the PUTs that a throttling bucket allows', t => {
+  const groups = [{ client: KAFKAJS, producers: PRODUCERS, isIdempotent: false, hasKeys: true }]
+  const site = { broker: ALL_BROKERS['two-topic'], nodes: 1, link: 'throttled' } as const
+  return expectRules(t, inVirtualTime, { ...LOAD, ...site, groups, failedShareMax: 0 })
+})
 
 for (const kind of ['leaderless', 'both'] as const) {
   test(`${kind} topics fill the budget of Produce requests, and stay within it`, t => {

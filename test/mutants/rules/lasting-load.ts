@@ -6,6 +6,7 @@ const OVERLOAD_TEST = 'broker/test/leaderless/overload.test.ts'
 const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
 const RANKS_TEST = 'broker/test/log/read-ranks.test.ts'
 const SHEDDING_TEST = 'broker/test/log/shedding.test.ts'
+const TOPICS_TEST = 'broker/test/overload/leaderless.test.ts'
 const UPKEEP_TEST = 'broker/test/upkeep/readers.test.ts'
 
 export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
@@ -218,6 +219,48 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     find: 'throttledPuts === this.#throttledPuts && ',
     replacement: '',
     test: [PRODUCERS_TEST, 'a bucket that throttles gets larger objects'],
+  },
+  {
+    rule: 'idle shards do not pass the queue of a thin link',
+    file: 'broker/src/log/upload/upload-window.ts',
+    find: 'steps !== this.#users.slowSteps()',
+    replacement: 'false',
+    test: ['broker/test/log/fair-uploads.test.ts', 'an idle shard passes a full window only'],
+  },
+  {
+    rule: 'leaderless topics yield to an old upload that is throttled',
+    file: 'broker/src/leaderless/produce/uploader.ts',
+    find: '!interval.mustYield(this.#openedAt)',
+    replacement: 'true',
+    test: [TOPICS_TEST, 'neither kind of topic takes all the PUTs'],
+  },
+  {
+    rule: 'a round yields to an old upload that is throttled',
+    file: 'broker/src/log/upload/upload-rounds.ts',
+    find: 'this.#interval.mustYield(this.#joinedAt)',
+    replacement: 'false',
+    test: ['broker/test/log/fair-uploads.test.ts', 'a round waits for an old upload'],
+  },
+  {
+    rule: 'an object does not yield to later uploads',
+    file: 'broker/src/log/upload/upload-interval.ts',
+    find: 'Math.min(sinceMs, ',
+    replacement: 'Math.min(',
+    test: [SHEDDING_TEST, 'an object yields to an older upload only'],
+  },
+  {
+    rule: 'a waiting client hears of a throttled upload before its timeout',
+    file: 'broker/src/log/upload/upload-backlog.ts',
+    find: ' + this.#throttledCount',
+    replacement: '',
+    test: [SHEDDING_TEST, 'a waiting client is told in time if a throttling bucket'],
+  },
+  {
+    rule: 'tiny puts do not set the pace of objects',
+    file: 'src/shared/bucket/request-paces.ts',
+    find: 'SMALL_PUT_BYTES = 64 * 1024',
+    replacement: 'SMALL_PUT_BYTES = 256 * 1024',
+    test: ['test/shared/bucket/repeating-store.test.ts', 'tiny puts do not make one of 200 kB'],
   },
   {
     rule: "the log's interval lasts while all places of uploads are taken",

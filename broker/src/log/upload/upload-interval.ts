@@ -19,6 +19,10 @@ const COUNTED_MAX = 2
 /** After so many intervals without a throttled put, the limit has probably gone. */
 const CALM_INTERVALS = 16
 const CALM_SHRINKING = 0.75
+/** A throttled upload of this age has failed several times in a row. */
+const OLD_MS = 2000
+/** The store's longest backoff. After such a calm, an old upload is slow for another reason. */
+const BACKOFF_MS_MAX = 5000
 
 export class UploadInterval {
   readonly #usualMs: number
@@ -26,6 +30,8 @@ export class UploadInterval {
   #ms: number
   #throttledPuts: number
   #calmIntervals = 0
+  /** The uploads under way, the oldest first. */
+  readonly #uploads = new Set<{ readonly begunAt: number }>()
   #lookedAt: number = clock.monotonicMs()
 
   constructor(usualMs: number, bucket?: Pick<BucketLoad, 'throttledPuts'>) {
@@ -38,6 +44,24 @@ export class UploadInterval {
   /** Whether the next upload waits for those under way, whose retries compete with it. */
   get isStretched(): boolean {
     return this.ms > this.#usualMs
+  }
+
+  /**
+   * Whether an object must wait for an old upload of any shard or topic. A throttled put retries
+   * ever more rarely, so new ones would take all that the bucket allows.
+   * @param sinceMs when the object began to wait. Later uploads do not count, so it cannot starve.
+   */
+  mustYield(sinceMs: number): boolean {
+    if (!this.isStretched || this.#calmIntervals * this.#ms > BACKOFF_MS_MAX) return false
+    const [oldest] = this.#uploads
+    return oldest !== undefined && oldest.begunAt < Math.min(sinceMs, clock.monotonicMs() - OLD_MS)
+  }
+
+  /** An upload goes to the store. @returns the function to call at its end */
+  begin(): () => void {
+    const upload = { begunAt: clock.monotonicMs() }
+    this.#uploads.add(upload)
+    return () => this.#uploads.delete(upload)
   }
 
   get ms(): number {

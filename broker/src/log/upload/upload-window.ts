@@ -22,7 +22,10 @@ const LAP_SLOTS_MAX = 16
 /** The rate alone is measured again after so many laps. That costs a wide window more. */
 const NARROW_LAPS = 12
 const WIDE_LAPS = 100
-/** An upload that takes longer may hang, and no longer holds up a shard that has none. */
+/**
+ * An upload may hang if no slow upload has moved for so long. It then no longer holds up a shard
+ * that has none. On a thin link that would let idle shards pass the queue all the time.
+ */
 const LATE_MS = 2000
 
 /** The uploads that have ended since the window was last adjusted. Each weighs by its size. */
@@ -37,6 +40,8 @@ class Lap {
 export interface WindowUsers {
   /** Whether anybody waits for an upload. */
   isWaiting(): boolean
+  /** Changes while slow uploads move. */
+  slowSteps(): number
   /** There may be room now. */
   onRoom(): void
 }
@@ -104,14 +109,20 @@ export class UploadWindow {
     let sentAt = this.#add(sizeBytes)
     let byteMs = this.#byteMs
     let isLate = false
-    const onLate = (): void => {
+    let steps = this.#users.slowSteps()
+    const lookIfLate = (): void => {
+      if (steps !== this.#users.slowSteps()) {
+        steps = this.#users.slowSteps()
+        timer = clock.setTimeout(lookIfLate, LATE_MS).unref()
+        return
+      }
       isLate = true
       this.#lateBytes += sizeBytes
       this.#users.onRoom()
     }
     // Most uploads are small, and are not worth a timer.
     const isLarge = sizeBytes >= this.slotBytes / 32
-    const timer = isLarge ? clock.setTimeout(onLate, LATE_MS).unref() : undefined
+    let timer = isLarge ? clock.setTimeout(lookIfLate, LATE_MS).unref() : undefined
     if (isLarge && this.#gapMs > 0 && !this.#isDrained) {
       this.#gap ??= clock.setTimeout(this.#endGap, this.#gapMs).unref()
     }
