@@ -10,6 +10,7 @@ import { clock } from 'waymark/internal'
 import { RECORD_GETS, RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Broker } from '../../src/index.ts'
 import { Shedder } from '../../src/log/upload/shedder.ts'
+import { UploadInterval } from '../../src/log/upload/upload-interval.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { codesIn } from '../acls/support.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
@@ -157,6 +158,17 @@ test('an object counts in the memory of Produce requests, and in the metrics', a
   assert.equal(scrape.sum('bucket_requests_total', { purpose: 'produce' }), 1)
   const steps = scrape.by('step', 'write_step_duration_seconds_count')
   assert.deepEqual(steps, { seal: 1, upload: 1, ship: 1, commit: 1 })
+})
+
+test('a leaderless object is not uploaded while it must yield to a throttled one', async t => {
+  await using kit = await startBroker({ topics })
+  const { mock } = t.mock.method(UploadInterval.prototype, 'mustYield', () => true)
+  const sending = send(kit.broker.address)
+  const puts = (): number => kit.bucket.count(RECORD_PUTS)
+  await until('it has asked again, or is uploaded', () => mock.callCount() > 2 || puts() > 0)
+  assert.equal(puts(), 0)
+  mock.restore()
+  assert.deepEqual(await sending, [0, 0])
 })
 
 /** An upload of the topic `first` hangs, and a request begins with the topic `other`. */

@@ -6,7 +6,7 @@ const OVERLOAD_TEST = 'broker/test/leaderless/overload.test.ts'
 const REPLAYS_TEST = 'broker/test/lasting/replays.test.ts'
 const RANKS_TEST = 'broker/test/log/read-ranks.test.ts'
 const SHEDDING_TEST = 'broker/test/log/shedding.test.ts'
-const TOPICS_TEST = 'broker/test/overload/leaderless.test.ts'
+const TOPICS_TEST = 'broker/test/leaderless-topics/produce.test.ts'
 const UPKEEP_TEST = 'broker/test/upkeep/readers.test.ts'
 
 export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
@@ -232,7 +232,7 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     file: 'broker/src/leaderless/produce/uploader.ts',
     find: '!interval.mustYield(this.#openedAt)',
     replacement: 'true',
-    test: [TOPICS_TEST, 'neither kind of topic takes all the PUTs'],
+    test: [TOPICS_TEST, 'a leaderless object is not uploaded while it must yield'],
   },
   {
     rule: 'a round yields to an old upload that is throttled',
