@@ -23,8 +23,8 @@ const LAP_SLOTS_MAX = 16
 const NARROW_LAPS = 12
 const WIDE_LAPS = 100
 /**
- * An upload may hang if no slow upload has moved for so long. It then no longer holds up a shard
- * that has none. On a thin link that would let idle shards pass the queue all the time.
+ * An upload is late if no slow upload has moved for so long. It may hang, so it holds up no idle
+ * shard. Age alone would make every upload on a thin link late, and idle shards would always pass.
  */
 const LATE_MS = 2000
 
