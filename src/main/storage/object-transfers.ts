@@ -5,6 +5,7 @@
  */
 import type { Priority } from '../../api.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
+import { AWAITED_PAUSES } from '../../shared/bucket/retry.ts'
 import { markFinal } from '../../shared/bucket/stores/memory-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { joinBytes } from '../../shared/memory/bulk-bytes.ts'
@@ -67,13 +68,10 @@ export class ObjectTransfers {
     const ticket = this.#queue.enter(priority, sizeBytes, limits)
     try {
       if (ticket.admitted !== undefined) await ticket.admitted
+      const pauses = priority === 'write' ? AWAITED_PAUSES : undefined
+      const put = { type: 'putCallerObject', priority, key, ...pauses } as const
       if (mayLend && this.#lends(sizeBytes) && pieces.some(isWorthLending)) {
-        const task = {
-          type: 'putCallerObject',
-          priority,
-          key,
-          ...this.#loans.ofPut(pieces),
-        } as const
+        const task = { ...put, ...this.#loans.ofPut(pieces) }
         await this.#transfer('put', ticket, sizeBytes, () => this.#io.run(task))
         return
       }
@@ -85,7 +83,7 @@ export class ObjectTransfers {
       joinBytes(pieces, body)
       if (this.#isInMemory) markFinal(body)
       if (small && (await small.attempt(priority, { key, body }, ticket)) === 'created') return
-      const task = { type: 'putCallerObject', priority, key, body } as const
+      const task = { ...put, body }
       const back = await this.#transfer('put', ticket, sizeBytes, () => this.#io.run(task))
       if (isSpared && back !== null) this.#spares.give(back.buffer as ArrayBuffer)
     } finally {

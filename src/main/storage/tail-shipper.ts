@@ -27,7 +27,7 @@ import type { TailName } from '../../codec/bucket/tail.ts'
 import { ByteReader } from '../../codec/bytes.ts'
 import { lastSequenceOf, readBatchHeader } from '../../codec/row-batch.ts'
 import type { TailSettings } from '../../shared/bucket/io-tasks.ts'
-import { TAIL_PAUSES } from '../../shared/bucket/put-tail.ts'
+import { AWAITED_PAUSES } from '../../shared/bucket/retry.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
 import { packBatches } from '../../shared/threads/packed-batches.ts'
 import { warnOfDanger } from '../base/logger.ts'
@@ -331,7 +331,7 @@ export class TailShipper {
     // An object that a manifest covers may have been collected as garbage.
     if (previous === null || previous.last <= this.#committer.announcedSequence) return false
     const keys = [tailKey(previous)]
-    const [sizeBytes] = await this.#context.io.run({ type: 'sizes', keys, ...TAIL_PAUSES })
+    const [sizeBytes] = await this.#context.io.run({ type: 'sizes', keys, ...AWAITED_PAUSES })
     return sizeBytes === null
   }
 

@@ -9,15 +9,10 @@ import { putOnce } from './conditional-put.ts'
 import type { TailSettings, TailTask } from './io-tasks.ts'
 import type { ObjectStore } from './object-store.ts'
 import { OmittedRows } from './omitted-rows.ts'
-import type { RetryOptions } from './retry.ts'
+import { AWAITED_PAUSES, type RetryOptions } from './retry.ts'
 
 /** Less than for a table: other shards wait for their turn, and the next interval tries again. */
 const TAIL_DEADLINE_MS = 10_000
-/**
- * For the put of a tail and the reads before it. They are few, and acknowledgements wait for one
- * after the other. So in a bucket that throttles, they come back sooner than the transfers of data.
- */
-export const TAIL_PAUSES = { maxDelayMs: 1000 } as const
 
 /**
  * @returns bytes of the object
@@ -36,7 +31,7 @@ export async function putBatches(
   room?: Uint8Array,
 ): Promise<number> {
   const deadlineMs = Math.min(retry.deadlineMs, TAIL_DEADLINE_MS)
-  const options = { ...retry, ...TAIL_PAUSES, deadlineMs }
+  const options = { ...retry, ...AWAITED_PAUSES, deadlineMs }
   const key = tailKey(content)
   const batches = without(omitted && new OmittedRows(omitted), content.batches)
   const tail = { ...content, batches, clusterId, createdAt }

@@ -27,6 +27,12 @@ export interface RetryOptions {
   readonly random?: () => number
 }
 
+/**
+ * For the requests that acknowledgements wait for: the put of records, and that of a tail with the
+ * reads before it. In a bucket that throttles, they come back sooner than reads and upkeep.
+ */
+export const AWAITED_PAUSES = { maxDelayMs: 1000 } as const
+
 type Call<T> = (signal: AbortSignal, onProgress: () => void) => Promise<T>
 
 /** The longest time that a timer of Node can wait. */

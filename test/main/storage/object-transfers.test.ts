@@ -69,6 +69,21 @@ test('calls are refused while the data of others takes all the memory', async ()
   assert.equal(transfers.isBusy, false)
 })
 
+test('only the puts of writes are retried with short pauses', async () => {
+  const pool = new HeldPool()
+  const puts = PRIORITIES.map(priority =>
+    pool.transfers.put(priority, [new Uint8Array(MIB)], MIB, false, priority),
+  )
+  await nextTurn()
+  await pool.endAll()
+  await Promise.all(puts)
+  assert.equal(pool.tasks.length, PRIORITIES.length)
+  const short = pool.tasks.flatMap(({ task }) =>
+    'maxDelayMs' in task ? [[task.priority, task.maxDelayMs]] : [],
+  )
+  assert.deepEqual(short, [['write', 1000]])
+})
+
 test('small calls have a limit too, and take half of the tasks at most', async () => {
   const pool = new HeldPool()
   const { transfers, tasks } = pool
