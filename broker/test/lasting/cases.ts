@@ -71,6 +71,15 @@ const CASES = {
     least: { ackedMBs: 0.28, fairness: 0.5 },
     most: { timeouts: 0, maxMs: 30_000 },
   },
+  // The tails of four shards take most requests, and the clients have only 0.6 MB in flight.
+  'many-tails': {
+    scenario: {
+      ...{ ...THROTTLED, requestsPerS: 7, shards: 4, offerMBs: 0.4 },
+      ...{ client: 'librdkafka', width: 8, batchBytes: 3000 },
+    },
+    least: { ackedMBs: 0.18 },
+    most: { timeouts: 0 },
+  },
   'slow-down-without-tails': {
     scenario: { ...THROTTLED, requestsPerS: 3.8, awaitTail: false },
     least: { ackedMBs: 0.75 },

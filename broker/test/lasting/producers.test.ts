@@ -27,6 +27,9 @@ test('a bucket that throttles gets larger objects', async () => {
 
 test('tails pass a bucket that throttles most requests', () => expectCase('slow-tails', 'log'))
 
+test('new objects yield to the tails that a bucket throttles', () =>
+  expectCase('many-tails', 'log', 'leaderless'))
+
 test('no queue grows behind slow uploads', () => expectCase('slow-puts', 'log'))
 
 test('close() commits all that a thin link still carries', () => expectCase('close', 'log'))

@@ -207,11 +207,25 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     test: ['test/main/storage/upkeep-pace.test.ts', 'the pauses of a throttled transfer'],
   },
   {
-    rule: 'the requests of a tail are retried sooner than the transfers of data',
-    file: 'src/shared/bucket/put-tail.ts',
+    rule: 'the requests that acknowledgements wait for are retried sooner than others',
+    file: 'src/shared/bucket/retry.ts',
     find: 'maxDelayMs: 1000',
     replacement: 'maxDelayMs: 5000',
     test: [PRODUCERS_TEST, 'tails pass a bucket that throttles'],
+  },
+  {
+    rule: 'the puts of writes are among those requests',
+    file: 'src/main/storage/object-transfers.ts',
+    find: "priority === 'write' ? AWAITED_PAUSES",
+    replacement: "priority === 'upkeep' ? AWAITED_PAUSES",
+    test: ['test/main/storage/object-transfers.test.ts', 'only the puts of writes'],
+  },
+  {
+    rule: 'new objects yield to an old tail that is throttled',
+    file: 'broker/src/leaderless/produce/committer.ts',
+    find: 'this.#interval.begin()',
+    replacement: 'undefined',
+    test: [PRODUCERS_TEST, 'new objects yield to the tails'],
   },
   {
     rule: 'the interval of uploads grows while the bucket throttles',

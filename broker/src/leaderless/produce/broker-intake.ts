@@ -72,7 +72,11 @@ export class BrokerIntake {
     this.#parts = parts
     this.#uploads = uploads
     this.sequences = new Sequences(own)
-    this.#uploader = new Uploader(own, uploads, new Committer(own, this.sequences))
+    this.#uploader = new Uploader(
+      own,
+      uploads,
+      new Committer(own, this.sequences, uploads.interval),
+    )
     uploads.runs.add(this.#uploader)
   }
 

@@ -66,7 +66,8 @@ export class Intake {
     const backlog = new UploadBacklog(waitingBytes, interval, bucket)
     const queue = new FairQueue(PASSING_BYTES_MAX)
     this.#link = { backlog, interval, queue, gatheredBytes: 0, begin: size => backlog.begin(size) }
-    this.#uploader = new Uploader(parts, this.#link, new Committer(parts, this.#sequences))
+    const committer = new Committer(parts, this.#sequences, interval)
+    this.#uploader = new Uploader(parts, this.#link, committer)
     this.#shedder = new Shedder(backlog)
     this.#memory = new BatchMemory(parts, () => this.#uploader.slackBytes)
     this.#checks = new BatchChecks(parts, {

@@ -30,7 +30,7 @@ export class UploadInterval {
   #ms: number
   #throttledPuts: number
   #calmIntervals = 0
-  /** The uploads under way, the oldest first. */
+  /** The uploads and awaited tails under way, the oldest first. */
   readonly #uploads = new Set<{ readonly begunAt: number }>()
   #lookedAt: number = clock.monotonicMs()
 
@@ -57,7 +57,7 @@ export class UploadInterval {
     return oldest !== undefined && oldest.begunAt < Math.min(sinceMs, clock.monotonicMs() - OLD_MS)
   }
 
-  /** An upload goes to the store. @returns the function to call at its end */
+  /** An upload, or a wait for a tail, begins. @returns the function to call at its end */
   begin(): () => void {
     const upload = { begunAt: clock.monotonicMs() }
     this.#uploads.add(upload)
