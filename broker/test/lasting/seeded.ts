@@ -29,7 +29,6 @@ export function drawCase(seed: number): Case {
     ...(isThrottled
       ? { requestsPerS: dice.whole(6, 10), linkMBs: 4 * rateMBs, offerMBs: rateMBs }
       : { linkMBs: rateMBs, offerMBs: dice.pick([1.5, 2, 3]) * rateMBs }),
-    batchBytes: Math.round((roundS * rateMBs * 1e6) / (producers * width)),
     ...{ queued: dice.pick([5, 6]), warmS: 40, loadS: 80, closes: dice.chance(60) },
     // The retries of one throttled PUT can take 10 s, which would be a third of a rate over 30 s.
     ...{ calmMBs: 0.2 * rateMBs, calmS: 60, longerS: isThrottled ? 60 : 0 },
@@ -40,9 +39,13 @@ export function drawCase(seed: number): Case {
     crumbs: dice.whole(20, isThrottled ? 22 : 50),
     crumbWidth: dice.whole(1, isThrottled ? 1 : 3),
   }
+  // Idempotent librdkafka has five batches in flight, however many partitions it has. They must last
+  // for an acknowledgement, for which a throttled log needs a second and up to 16 requests.
+  const isNarrow = broker === 'log' && isThrottled && client === 'librdkafka' && drawn.idempotent
+  const batchBytes = Math.round((roundS * rateMBs * 1e6) / (producers * (isNarrow ? 2 : width)))
   const { bufferMiB, cacheMiB, closes, calmMBs } = { ...DEFAULTS, ...drawn }
   return {
-    scenario: drawn,
+    scenario: { ...drawn, batchBytes },
     least: {
       // The broker's upkeep also rewrites what the producers write.
       ...{ ackedMBs: (broker === 'own' ? 0.6 : 0.7) * rateMBs, fairness: 0.3 },
