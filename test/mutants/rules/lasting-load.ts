@@ -211,7 +211,7 @@ export const LASTING_LOAD_MUTANTS: readonly Mutant[] = [
     file: 'src/shared/bucket/retry.ts',
     find: 'maxDelayMs: 1000',
     replacement: 'maxDelayMs: 5000',
-    test: [PRODUCERS_TEST, 'tails pass a bucket that throttles'],
+    test: ['test/shared/bucket/retry.test.ts', 'a throttled tail is retried'],
   },
   {
     rule: 'the puts of writes are among those requests',

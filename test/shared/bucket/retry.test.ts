@@ -4,11 +4,14 @@
  * Method: a virtual clock, so no test waits. Some tests use the real defaults.
  */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { getEventListeners } from 'node:events'
 import { describe, type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { type ErrorCode, MetastoreError } from '../../../src/codec/errors.ts'
+import { putBatches } from '../../../src/shared/bucket/put-tail.ts'
 import { type RetryOptions, withRetry } from '../../../src/shared/bucket/retry.ts'
+import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock, sleep } from '../../../src/shared/clock.ts'
 
 /**
@@ -220,4 +223,18 @@ test('no attempt begins after a pause that has lasted beyond the deadline', asyn
   await assert.rejects(withRetry({ deadlineMs: 1000 }, failing('UNAVAILABLE')), {
     message: 'given up after 1 attempts (deadline 1000 ms): it is UNAVAILABLE',
   })
+})
+
+test('a throttled tail is retried within a second', async t => {
+  const { fired: pauses } = virtualTime(t)
+  const bucket = new MemoryObjectStore()
+  const throttled = new MetastoreError('UNAVAILABLE', 'SlowDown', { details: { status: 503 } })
+  t.mock.method(bucket, 'put', () => Promise.reject(throttled), { times: 5 })
+  await putBatches(
+    bucket,
+    { clusterId: randomUUID(), createdAt: 1, compression: 'none' },
+    { shard: randomUUID(), epoch: 1, first: 1, last: 1, batches: [Uint8Array.of(0)] },
+    { deadlineMs: 30_000, random: () => 1 },
+  )
+  assert.deepEqual(pauses, [50, 400, 800, 1000, 1000])
 })
