@@ -14,12 +14,10 @@ import { json } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { commitCopy } from '../commit-copy.ts'
-import { modules, NODE_EXE, Program, WINEPREFIX } from './runtimes.ts'
+import { modules, NODE_EXE, Program } from './runtimes.ts'
 
 /** Git for Windows ends lines with CRLF by default, and makes no links. */
 const AS_ON_WINDOWS = ['-c', 'core.autocrlf=true', '-c', 'core.symlinks=false']
-/** tsc and esbuild are programs in Go, which takes random bytes from a library that wine 8 lacks. */
-const RANDOM_LIBRARY = 'EXPORTS\nProcessPrng = advapi32.SystemFunction036\n'
 
 const BUILD_TOOLS = ['assemblyscript', 'esbuild', 'typescript', 'waymark']
 
@@ -115,10 +113,6 @@ export class WindowsProject implements AsyncDisposable {
     await symlink(NODE_EXE, join(home, 'node.exe'))
     await symlink(modules, join(home, 'node_modules'))
     await cp(join(modules, 'npm/bin/npm.cmd'), join(home, 'npm.cmd'))
-    const exports = join(home, 'bcryptprimitives.def')
-    const library = join(WINEPREFIX, 'drive_c/windows/system32/bcryptprimitives.dll')
-    await writeFile(exports, RANDOM_LIBRARY)
-    await run('ld', '-m', 'i386pep', '--shared', '--entry', '0', '-o', library, exports)
     const gaps = join(import.meta.dirname, 'wine-gaps.cjs')
     return { WINEPATH: onWindows(home), NODE_OPTIONS: `--require "Z:${gaps}"` }
   }
