@@ -12,6 +12,7 @@ import { simulateGarbage } from './simulation.ts'
 test('histories in which everything happens at once', async () => {
   await runSeeds({
     count: seedCount('WAYMARK_GARBAGE_SEEDS', 60),
+    failedBefore: [202581201],
     least: {
       restores: 1,
       failovers: 1,

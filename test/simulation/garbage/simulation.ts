@@ -32,7 +32,8 @@ const SHARDS_MAX = 4
 const DELAYS_MS = [0, 0, 30, 300, 20_000]
 const STEPPED_RESTORE_MS = 20_000
 const DAY_MS = 24 * 3_600_000
-/** In the simulation no request times out. */
+/** Shorter timers are the pauses of retries. Longer ones never fire, so no request times out. */
+const TIMEOUT_MS_MIN = 1000
 const IDLE_TIMER: Timer = { unref: () => IDLE_TIMER }
 
 type Action = () => void | Promise<void>
@@ -110,14 +111,18 @@ class GarbageSimulation {
   async run(): Promise<GarbageOutcome> {
     const { dice, store } = this.#world
     const now = (): number => this.#world.now
-    // The product's wait for the next turn of the event loop is a step too.
+    // The product's wait for the next turn of the event loop is a step too, and so is a pause.
     const setImmediate = (run: () => void): void => void this.#world.turn().then(run)
+    const setTimeout = (run: () => void, ms: number): Timer => {
+      if (ms < TIMEOUT_MS_MIN) setImmediate(run)
+      return IDLE_TIMER
+    }
     const wallMs = (): number => now() + this.#world.skewMs
     Object.assign(clock, {
       wallMs,
       monotonicMs: now,
       setImmediate,
-      setTimeout: () => IDLE_TIMER,
+      setTimeout,
       clear() {},
     })
     const first = new SimShard(this.#world, this.#world.uuid())
