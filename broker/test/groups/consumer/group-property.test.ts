@@ -59,6 +59,8 @@ class World {
   readonly #answered = new Map<ConsumerMember, HeartbeatFields>()
   /** By member that reports late: the outdated partitions that its next heartbeat names. */
   readonly #lagging = new Map<ConsumerMember, Share[]>()
+  /** The members that missed their assignment before a wait, and have not heard it since. */
+  readonly #overdue = new Set<ConsumerMember>()
   #starts = 0
 
   async do({ action, place, names, pattern, assignor }: Step): Promise<void> {
@@ -88,17 +90,25 @@ class World {
     }
   }
 
-  /** No member lags for longer than the group waits. */
+  /** No member lags for longer than the group waits, counted from when it made the assignment. */
   async wait(ms: number): Promise<void> {
     this.#lagging.clear()
+    for (const member of this.members.values()) {
+      const assigned = this.#rowOf(member)?.assigned ?? []
+      if (!new PartitionMap(member.owned).hasAll(assigned)) this.#overdue.add(member)
+    }
     await this.fake.clock.pass(ms)
   }
 
   async #lag(member: ConsumerMember | undefined): Promise<void> {
     if (member === undefined) return
-    const { owned } = member
+    const [{ owned }, mayLag] = [member, !this.#overdue.has(member)]
     await this.beat(member)
-    if (new PartitionMap(member.owned).hasAll(owned)) this.#lagging.set(member, owned)
+    if (mayLag && new PartitionMap(member.owned).hasAll(owned)) this.#lagging.set(member, owned)
+  }
+
+  #rowOf({ fields }: ConsumerMember) {
+    return this.fake.group.members().find(one => one.memberId === fields.memberId)
   }
 
   /** @returns the fields as the member means them, and as it sends them */
@@ -123,14 +133,15 @@ class World {
   /** @param isSlow the member takes new partitions, and does not give up any yet */
   async beat(member: ConsumerMember | undefined, isSlow = false): Promise<void> {
     if (member === undefined) return
-    const { owned, fields } = member
+    const { owned } = member
     // The group may have given it an epoch already whose answer was lost.
-    const epoch = this.fake.group.members().find(one => one.memberId === fields.memberId)?.epoch
+    const epoch = this.#rowOf(member)?.epoch
     const [meant, sent] = this.#nextHeartbeat(member)
     const { errorCode, memberId } = await member.beat(sent)
     assert.ok(EXPECTED.includes(errorCode), `error ${errorCode}`)
     if (this.#answered.has(member)) this.#answered.set(member, errorCode ? {} : meant)
     if (errorCode !== ERROR.NONE) return
+    this.#overdue.delete(member)
     const stored = this.fake.stored().find(row => row.memberId === memberId)
     assert.ok(stored?.epoch === member.epoch && areEqual(stored.assigned, member.owned))
     if (member.epoch !== epoch) assert.ok(new PartitionMap(member.owned).hasAll(owned))
