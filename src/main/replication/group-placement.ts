@@ -62,14 +62,19 @@ export class GroupPlacement {
       return this.#isSealed()
     }
     this.#seal = undefined
-    if (step === 'wait') return false
+    const blocks = (silent: number[]): boolean => 2 * silent.length >= voters.length
+    if (step === 'wait') {
+      // A far learner is awaited in each round. As progress, that would put off the refusal.
+      const unheard = voters.filter(id => configuration.voters.includes(id) && matchOf(id) === 0)
+      return blocks(unheard) ? unheard : false
+    }
     if (step.changes[0].operation === 'learner') return this.#propose(step)
     const { term, index, endsMs } = this.#proposal
     if (term !== core.term || now() >= endsMs) return this.#propose(this.#voidChange)
     // A slow voter may take as long as the steps keep coming.
     this.#proposal = { term, index, endsMs: this.#roundEndMs }
     const silent = voters.filter(member => matchOf(member) < index)
-    if (2 * silent.length >= voters.length) return silent
+    if (blocks(silent)) return silent
     return applied < index ? false : this.#propose(step)
   }
 

@@ -120,3 +120,19 @@ test('an acknowledgement from an earlier attempt or change does not count', () =
   assert.deepEqual([step([1, 3]), step([1, 3])], [false, [3]])
   assert.deepEqual(core.status().configuration.voters, [1, 2, 3])
 })
+
+test('the wait for a learner does not hide that the next voters lack a majority', () => {
+  const { cluster, core, time, step } = placing(3)
+  const learner = cluster.join()
+  cluster.cut.add(3)
+  step([3, learner])
+  const answers = new Set()
+  for (let ticks = 0; ticks < 5 * ELECTION_TICKS; ticks++, time.nowMs += 100) {
+    // The step comes before the responses to the tick's heartbeats.
+    cluster.tick(1, 1)
+    const placed = step([3, learner])
+    answers.add(Array.isArray(placed) && placed.includes(3))
+  }
+  assert.deepEqual([...answers], [true])
+  assert.deepEqual(core.status().configuration.voters, [1, 2, 3])
+})

@@ -15,6 +15,13 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     test: [PLACEMENT, 'an acknowledgement from an earlier attempt'],
   },
   {
+    rule: 'the wait for a learner does not hide dead voters',
+    file: 'src/main/replication/group-placement.ts',
+    find: 'blocks(unheard) ? unheard : false',
+    replacement: 'false',
+    test: [PLACEMENT, 'the wait for a learner does not hide'],
+  },
+  {
     rule: 'the next voters acknowledge an entry of this attempt',
     file: 'src/main/replication/group-placement.ts',
     find: ' || now() >= endsMs',

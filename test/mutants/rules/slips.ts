@@ -21,7 +21,7 @@ export const SLIP_MUTANTS: readonly Mutant[] = [
   {
     rule: 'no change of members takes the leader from a shard',
     file: 'src/main/replication/group-placement.ts',
-    find: 'if (2 * silent.length >= voters.length) return silent',
+    find: 'if (blocks(silent)) return silent',
     replacement: '',
     test: [SLIPS, 'members change beside a dead one'],
   },
