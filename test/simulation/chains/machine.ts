@@ -80,6 +80,7 @@ export class Machine {
   readonly bucket: OutageBucket
   /** Whether the supervisor starts the node again. */
   isSupervised = true
+  hasLostPower = false
   /** Counts the faults that have struck: all, those in a start, and those on a full disk. */
   readonly struck = { faults: 0, inStarts: 0, whileFull: 0 }
   #options: MachineOptions
@@ -249,6 +250,7 @@ export class Machine {
     if (this.#stopKind === 'power') {
       const percent = fault?.blow === 'reboot' ? 100 : dice.pick([0, 50, 90])
       this.volume.cutPower(() => dice.chance(percent))
+      this.hasLostPower = true
     } else if (dice.chance(15)) this.volume.evict()
     this.volume.opened.length = 0
     if (this.isSupervised) this.start(dice.between(RESTART_MS.min, RESTART_MS.max))

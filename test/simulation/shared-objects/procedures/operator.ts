@@ -29,6 +29,8 @@ export const DELAY_MS = 20_000
 const NETWORK = { insecure: true, heartbeatIntervalMs: 300 }
 /** The simulated network has no TLS. */
 const INSECURE = /^anyone who can connect/
+/** The cache is not synced, so a power cut may tear its files. */
+const TORN_CACHE = /^a cached table is corrupt/
 
 interface RestoreOptions {
   /** The number of members. Default 3. */
@@ -68,7 +70,9 @@ export class Operator {
 
   /** The refusals, and the warnings that a healthy cluster never has, since forgetAlarms(). */
   get alarms(): readonly string[] {
-    return this.#warnings.unusual
+    const { unusual } = this.#warnings
+    const hasLostPower = this.site.machines.some(({ hasLostPower }) => hasLostPower)
+    return hasLostPower ? unusual.filter(text => !TORN_CACHE.test(text)) : unusual
   }
 
   forgetAlarms(): void {

@@ -18,10 +18,12 @@ function testSeeds(
   episodes: Episode[] | undefined,
   all: number,
   least: Least,
+  failedBefore: number[] = [],
 ): void {
   test(title, () =>
     runSeeds({
       count: seedCount('WAYMARK_SLIP_SEEDS', all),
+      failedBefore,
       least: least as Required<Least>,
       run: seed => withTranscript(simulateProcedures(seed, episodes)),
     }),
@@ -29,11 +31,12 @@ function testSeeds(
 }
 
 const ALARMS = { alarms: 0 }
+const HEALTHY = { healthy: 1 }
 const BOTH = { alarms: 0.3, harmless: 0 }
 
 testSeeds('volumes return from snapshots', ['revertVolumes'], 40, BOTH)
 testSeeds('any relative retires any other', ['retireAnyRelative'], 40, BOTH)
-testSeeds('members change beside a dead one', ['changeBesideDead'], 40, BOTH)
+testSeeds('members change beside a dead one', ['changeBesideDead'], 40, BOTH, [719678760])
 testSeeds('the survivor of a lost quorum shuts down', ['loseQuorum'], 15, { harmless: 0 })
 testSeeds('nodes start without their volumes', ['forgetVolumes'], 5, ALARMS)
 testSeeds('nodes start after a killed restore', ['killRestore'], 30, ALARMS)
@@ -41,7 +44,11 @@ testSeeds('members start on an outdated copy of the bucket', ['startOnOutdatedCo
 testSeeds('members switch buckets in a rolling restart', ['switchWhileRunning'], 15, ALARMS)
 testSeeds('a node stays on the old bucket', ['leaveOneBehind'], 20, ALARMS)
 testSeeds('a partial copy of the bucket is not restored', ['restorePartialCopy'], 5, ALARMS)
-testSeeds("the manual's procedures get no alarm", ['followManual', 'followManual'], 30, {
-  healthy: 1,
-})
+testSeeds(
+  "the manual's procedures get no alarm",
+  ['followManual', 'followManual'],
+  30,
+  HEALTHY,
+  [719678740],
+)
 testSeeds('one slip follows another', undefined, 30, ALARMS)
