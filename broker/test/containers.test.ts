@@ -24,7 +24,7 @@ const MIB = 1024 * 1024
 test('the advised memoryBytesMax is the greatest that fits', () => {
   const warningOf = (mib: number, limitMib: number, given = {}): string | undefined =>
     memoryWarning(mib * MIB, sharesOf(mib * MIB, given), { metastore: 1 }, limitMib * MIB)
-  for (const limitMib of [400, 512, 1024, 1700]) {
+  for (const limitMib of [450, 512, 1024, 1700]) {
     const mib = Number(/\((\d+) MiB\)$/.exec(warningOf(1024, limitMib) ?? '')?.[1])
     assert.equal(warningOf(mib, limitMib), undefined)
     assert.notEqual(warningOf(mib + 1, limitMib), undefined)
@@ -92,8 +92,8 @@ test('a broker in memory with too large a budget warns under a limit of 512 MiB,
   const broker = await Broker.start({ logger, topics, memoryBytesMax: 1024 * MIB })
   await broker.close()
   const advice = /^v2[0-3]/.test(process.version)
-    ? /537 MB .* memoryBytesMax to 224395264 \(214 MiB\)$/
-    : /537 MB .* memoryBytesMax to 157286400 \(150 MiB\)$/
+    ? /537 MB .* memoryBytesMax to 190840832 \(182 MiB\)$/
+    : /537 MB .* memoryBytesMax to 123731968 \(118 MiB\)$/
   assert.equal(logger.matching(advice).length, 1)
   assert.deepEqual(
     syncs.map(({ mock }) => mock.callCount()),

@@ -14,7 +14,7 @@ const IN_FLIGHT = 8
 
 /** The resident memory that a broker with this limit may reach, by docs/broker/options.md. */
 export function residentBytesMax(memoryBytesMax: number): number {
-  return 1.5 * memoryBytesMax + (Number.parseInt(process.versions.node, 10) >= 24 ? 300e6 : 200e6)
+  return 1.5 * memoryBytesMax + (Number.parseInt(process.versions.node, 10) >= 24 ? 350e6 : 250e6)
 }
 
 /** The use and the limit of each share, by its name in the metrics. */

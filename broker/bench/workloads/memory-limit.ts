@@ -33,7 +33,7 @@ async function measure(
     const settings = { bucket, memoryBytesMax, groupInitialDelayMs: 0 }
     await using broker = await BrokerProcess.start(context, settings)
     try {
-      // A small limit gets more than its size: the runtime's own 200 MB would hide a leak.
+      // A small limit gets more than its size: the runtime's own 250 MB would hide a leak.
       const loads = new MemoryLoads(
         broker,
         memoryBytesMax,
