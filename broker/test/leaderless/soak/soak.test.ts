@@ -15,6 +15,8 @@
  * The soak needs a machine that carries more than its rate, and one core carries only about 7 MB/s.
  * The producers then never catch up, and MinIO, which shares the core, stays slow. Maintenance and
  * the replay give way to the producers, so the wait for them fails.
+ * Two Xeon cores of 2 GHz are too slow as well. A lower rate passes the faults there, but in the
+ * overload a send of kafkajs can wait for 28 s and fail, which the soak does not accept.
  *
  * The samples and the brokers' warnings are written to .build/leaderless-soak.log.
  * @slow
