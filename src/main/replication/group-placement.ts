@@ -64,7 +64,8 @@ export class GroupPlacement {
     this.#seal = undefined
     const blocks = (silent: number[]): boolean => 2 * silent.length >= voters.length
     if (step === 'wait') {
-      // A far learner is awaited in each round. As progress, that would put off the refusal.
+      // The caller takes false for progress, and a distant learner lags briefly in every round.
+      // So dead voters are reported here too, or the caller's timeout would never expire.
       const unheard = voters.filter(id => configuration.voters.includes(id) && matchOf(id) === 0)
       return blocks(unheard) ? unheard : false
     }
