@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.api }} fails with {{ $labels.error }} on {{ $labels.instance }}"
-          description: Read the broker's log for the cause. Check the bucket and its credentials, and whether "waymark status" shows a majority. UNKNOWN_SERVER_ERROR is a defect; report it with the log.
+          description: Read the broker's log for the cause. Check the bucket and its credentials, and whether "waymark status" shows a majority. For Produce, UNKNOWN_SERVER_ERROR usually means that uploads are too slow for a client's timeout. For other requests it is a defect; report it with the log.
 
       - alert: WaymarkBrokerWritesSlow
         expr: histogram_quantile(0.99, rate(waymark_broker_write_step_duration_seconds_bucket{step=~"upload|ship|commit"}[5m])) > 2.5
