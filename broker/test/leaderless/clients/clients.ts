@@ -16,6 +16,7 @@ export const KAFKAJS: Client = {
   kind: 'kafkajs',
   command: [process.execPath, join(import.meta.dirname, 'driven-kafkajs.js')],
 }
+export const REPEATING_KAFKAJS: Client = { ...KAFKAJS, command: [...KAFKAJS.command, '--repeats'] }
 export const DEBIAN_LIBRDKAFKA: Client = librdkafkaOf(DEBIAN_PYTHON)
 export const CURRENT_LIBRDKAFKA: Client = librdkafkaOf(PEER_PYTHON)
 export const JAVA_CLIENT: Client = { kind: 'java', command: javaProgram('DrivenJava') }

@@ -1,6 +1,15 @@
-/** The producer of kafkajs, for driver.ts. */
+/**
+ * The producer of kafkajs, for driver.ts. With `--repeats`, it follows the manual's advice for an
+ * overload, and repeats a send that has got one of its final errors.
+ */
 import { createInterface } from 'node:readline'
-import kafkajs, { type Producer } from 'kafkajs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import kafkajs, { type Producer, type ProducerRecord, type RecordMetadata } from 'kafkajs'
+
+/** UNKNOWN is the name that kafkajs has for UNKNOWN_SERVER_ERROR. */
+const REPEATED_ERRORS = process.argv.includes('--repeats') ? ['POLICY_VIOLATION', 'UNKNOWN'] : []
+const ATTEMPTS_MAX = 10
+const PAUSE_MS = 1000
 
 interface Driven {
   readonly producer: Producer
@@ -10,6 +19,19 @@ interface Driven {
 
 const producers: Record<string, Driven> = {}
 
+async function send(producer: Producer, record: ProducerRecord): Promise<RecordMetadata[]> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await producer.send(record)
+    } catch (error) {
+      const { type } = error as kafkajs.KafkaJSProtocolError
+      if (attempt === ATTEMPTS_MAX || !REPEATED_ERRORS.includes(type)) throw error
+      console.error(`a send is repeated after ${type}`)
+      await sleep(PAUSE_MS)
+    }
+  }
+}
+
 /** kafkajs keeps its sequences right only with one request at a time, for one partition. */
 async function drain(id: string, topic: string, driven: Driven): Promise<void> {
   driven.isSending = true
@@ -17,7 +39,7 @@ async function drain(id: string, topic: string, driven: Driven): Promise<void> {
     const [{ partition }] = driven.queue
     const messages = driven.queue.filter(message => message.partition === partition)
     driven.queue = driven.queue.filter(message => message.partition !== partition)
-    const lines = await driven.producer.send({ topic, messages }).then(
+    const lines = await send(driven.producer, { topic, messages }).then(
       ([{ baseOffset }]) => messages.map(({ value }, i) => `ok ${value} ${Number(baseOffset) + i}`),
       error => messages.map(({ value }) => `fail ${value} ${error}`),
     )

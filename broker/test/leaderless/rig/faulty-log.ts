@@ -86,7 +86,7 @@ function faultyStore(store: Metastore, faultOf: FaultOf, note: Note): Metastore 
 }
 
 /** Leaves the target as it is, because several logs share a store. */
-function overridden<T extends object>(target: T, overrides: NoInfer<Partial<T>>): T {
+export function overridden<T extends object>(target: T, overrides: NoInfer<Partial<T>>): T {
   return new Proxy(target, {
     get(_, name) {
       const value: unknown = Reflect.get(name in overrides ? overrides : target, name)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { Driver } from '../clients/driver.ts'
+import type { Note } from '../rig/history.ts'
 import { ORDERS } from './plan.ts'
 
 const INTERVAL_MS = 200
@@ -13,8 +14,13 @@ interface Orders extends Disposable {
   verify(): Promise<number>
 }
 
-export async function sendOrders(driver: Driver, servers: string): Promise<Orders> {
-  const producer = await driver.producer({ servers, topic: ORDERS, note() {} })
+export async function sendOrders(
+  driver: Driver,
+  servers: string,
+  warn: (line: string) => void,
+): Promise<Orders> {
+  const note: Note = ({ type, text }) => void (type === 'stderr' && warn(`kafkajs: ${text}`))
+  const producer = await driver.producer({ servers, topic: ORDERS, note })
   const { sent } = producer.deliveries
   const timer = setInterval(
     () => producer.send(`order-${sent.length}`, sent.length % 3),

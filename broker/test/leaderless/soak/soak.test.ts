@@ -15,8 +15,7 @@
  * The soak needs a machine that carries more than its rate, and one core carries only about 7 MB/s.
  * The producers then never catch up, and MinIO, which shares the core, stays slow. Maintenance and
  * the replay give way to the producers, so the wait for them fails.
- * Two Xeon cores of 2 GHz are too slow as well. A lower rate passes the faults there, but in the
- * overload a send of kafkajs can wait for 28 s and fail, which the soak does not accept.
+ * Two Xeon cores of 2 GHz are too slow as well, so set the rate to 3 MB/s there.
  *
  * The samples and the brokers' warnings are written to .build/leaderless-soak.log.
  * @slow
@@ -36,7 +35,7 @@ import { temporaryDirectory } from '../../../../test/support/temporary-directory
 import { isInstalled } from '../../clients/programs.ts'
 import { skipFor } from '../../peers.ts'
 import { megabytes } from '../../soak/samples.ts'
-import { KAFKAJS, skipWithoutDebian } from '../clients/clients.ts'
+import { REPEATING_KAFKAJS, skipWithoutDebian } from '../clients/clients.ts'
 import { Driver } from '../clients/driver.ts'
 import { openBucket } from './bucket.ts'
 import { BROKERS, Cluster, MEMBERS, STATELESS } from './cluster.ts'
@@ -74,8 +73,8 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   )
   const cluster = new Cluster(processes, directory, bucket.proxy.endpoint)
   await cluster.open()
-  await using driver = new Driver(KAFKAJS)
-  using orders = await sendOrders(driver, cluster.servers)
+  await using driver = new Driver(REPEATING_KAFKAJS)
+  using orders = await sendOrders(driver, cluster.servers, processes.note)
   const load = new Load(processes, cluster.servers, TOPICS)
   const follower = load.start('follow', STATELESS[0])
   const monitor = new Monitor(cluster, load)
