@@ -11,7 +11,7 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/reads-here.ts',
     find: 'this.#run(name, query, sequence, reach, ROWS_HERE_MAX)',
     replacement: 'this.#run(name, query, undefined, reach, ROWS_HERE_MAX)',
-    test: [ROUTE, 'sees no later write'],
+    test: [ROUTE, 'a second search sees no write'],
   },
   {
     rule: 'a missed lookup keeps its snapshot on the worker',
