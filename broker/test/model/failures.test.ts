@@ -104,7 +104,7 @@ class StormyBucket extends TestBucket {
   }
 }
 
-test('a bucket that fails and is slow loses nothing', LIMITS, async () => {
+test('a bucket that fails and is slow loses nothing', LIMITS, async ({ signal }) => {
   const dataDir = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
   const bucket = new StormyBucket()
   const broker = await Broker.start({
@@ -119,7 +119,9 @@ test('a bucket that fails and is slow loses nothing', LIMITS, async () => {
         const following = partitions.map(({ topic, partition }) =>
           new Reader(topic, partition).read(address, () => !bucket.isStormy),
         )
-        await sleep(500)
+        // One put in ten is refused, so a storm on slow cores may need longer to meet one.
+        do await sleep(500, undefined, { signal })
+        while (bucket.refusals === 0)
         bucket.isStormy = false
         await Promise.all(following)
       })
