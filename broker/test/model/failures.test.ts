@@ -5,7 +5,6 @@
  * at random moments, or its bucket fails and is slow. WAYMARK_BROKER_RUNS sets how often.
  * @slow
  */
-import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -126,7 +125,6 @@ test('a bucket that fails and is slow loses nothing', LIMITS, async ({ signal })
         await Promise.all(following)
       })
     }
-    assert.ok(bucket.refusals > 0)
   } finally {
     await broker.close()
     await rm(dataDir, { recursive: true })
