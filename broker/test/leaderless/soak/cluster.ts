@@ -10,7 +10,7 @@ import { BUCKET, s3Options } from '../../../../test/s3/s3-server.ts'
 import { freePorts } from '../../../../test/support/free-ports.ts'
 import { Scrape } from '../../../../test/support/scrape.ts'
 import { installPackages } from '../../support/installed-package.ts'
-import { BATCH_BYTES, EXTRA_TOPICS, ORDERS, PARTITIONS, TOPICS, UPKEEP_MS } from './plan.ts'
+import { BATCH_BYTES, ORDERS, PARTITIONS, type Topics, UPKEEP_MS } from './plan.ts'
 import type { Processes } from './processes.ts'
 
 export const MEMBERS: readonly number[] = [1, 2, 3]
@@ -37,14 +37,16 @@ export class Cluster {
   readonly #processes: Processes
   readonly #directory: string
   readonly #endpoint: string
+  readonly #topics: Topics
   readonly #clusterId = randomUUID()
   readonly #live = new Map<number, ChildProcess>()
   #ports: number[] = []
 
-  constructor(processes: Processes, directory: string, endpoint: string) {
+  constructor(processes: Processes, directory: string, endpoint: string, topics: Topics) {
     this.#processes = processes
     this.#directory = directory
     this.#endpoint = endpoint
+    this.#topics = topics
   }
 
   get servers(): string {
@@ -104,15 +106,10 @@ export class Cluster {
     const listen = { host: HOST, port: this.#portOf(nodeId, 'store') }
     // Each broker has its own zone, by which load.py gives it a share of the clients.
     const place = { members, rack: `zone-${nodeId}` }
-    const topics = Object.entries(Object.assign({}, TOPICS, ...EXTRA_TOPICS) as typeof TOPICS).map(
-      ([name, { limits }]) => {
-        const { retentionMs = -1, retentionBytes = -1 } = limits
-        return [
-          name,
-          { configs: { 'retention.ms': retentionMs, 'retention.bytes': retentionBytes } },
-        ]
-      },
-    )
+    const topics = Object.entries(this.#topics).map(([name, { limits }]) => {
+      const { retentionMs = -1, retentionBytes = -1 } = limits
+      return [name, { configs: { 'retention.ms': retentionMs, 'retention.bytes': retentionBytes } }]
+    })
     return {
       listen: { host: HOST, port: this.#portOf(nodeId, 'kafka') },
       http: { host: HOST, port: this.#portOf(nodeId, 'status') },

@@ -12,10 +12,10 @@
  *   WAYMARK_SOAK_MB_PER_S  The producers' rate. The machine holds it if they do not stay behind.
  *                          At a low rate the caches fill so slowly that memory seems to grow.
  *
- * The soak needs a machine that carries more than its rate, and one core carries only about 7 MB/s.
- * The producers then never catch up, and MinIO, which shares the core, stays slow. Maintenance and
- * the replay give way to the producers, so the wait for them fails.
- * Two Xeon cores of 2 GHz are too slow as well, so set the rate to 3 MB/s there.
+ * By default the rate is a quarter of the goodput in a short trial, and at most 8 MB/s (goodput.ts).
+ * A rate near the machine's limit fails, as 8 MB/s does on one core. The producers then never catch
+ * up, and MinIO, which shares the cores, stays slow. Maintenance and the replay give way to the
+ * producers, so the wait for them fails.
  *
  * The samples and the brokers' warnings are written to .build/leaderless-soak.log.
  * @slow
@@ -39,11 +39,20 @@ import { REPEATING_KAFKAJS, skipWithoutDebian } from '../clients/clients.ts'
 import { Driver } from '../clients/driver.ts'
 import { openBucket } from './bucket.ts'
 import { BROKERS, Cluster, MEMBERS, STATELESS } from './cluster.ts'
+import { fittingRate } from './goodput.ts'
 import { type Client, Load, totalOf } from './load.ts'
 import { Monitor } from './monitor.ts'
 import { sendOrders } from './orders.ts'
 import { overload } from './overload.ts'
-import { BYTES_A_SECOND, FULL_MINUTES, MINUTES, STEP_MS, TOPICS, VALUE_BYTES } from './plan.ts'
+import {
+  extraTopicsAt,
+  FULL_MINUTES,
+  MINUTES,
+  STEP_MS,
+  setting,
+  topicsAt,
+  VALUE_BYTES,
+} from './plan.ts'
 import { Processes } from './processes.ts'
 
 const LOG = join(projectRoot, '.build/leaderless-soak.log')
@@ -67,15 +76,18 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   const directory = await temporaryDirectory()
   t.after(() => rm(directory, { recursive: true }))
   writeFileSync(LOG, '')
+  const note = (line: string): void => appendFileSync(LOG, `${new Date().toISOString()} ${line}\n`)
+  const megabytesASecond = setting('WAYMARK_SOAK_MB_PER_S')
+  const rate = megabytesASecond ? 1e6 * megabytesASecond : await fittingRate(note)
+  const [topics, extraTopics] = [topicsAt(rate), extraTopicsAt(rate)]
   await using bucket = await openBucket()
-  await using processes = new Processes(line =>
-    appendFileSync(LOG, `${new Date().toISOString()} ${line}\n`),
-  )
-  const cluster = new Cluster(processes, directory, bucket.proxy.endpoint)
+  await using processes = new Processes(note)
+  const allTopics = Object.assign({}, topics, ...extraTopics)
+  const cluster = new Cluster(processes, directory, bucket.proxy.endpoint, allTopics)
   await cluster.open()
   await using driver = new Driver(REPEATING_KAFKAJS)
   using orders = await sendOrders(driver, cluster.servers, processes.note)
-  const load = new Load(processes, cluster.servers, TOPICS)
+  const load = new Load(processes, cluster.servers, topics)
   const follower = load.start('follow', STATELESS[0])
   const monitor = new Monitor(cluster, load)
   monitor.run(processes, bucket).catch(error => processes.fail(error))
@@ -101,12 +113,12 @@ test('leaderless brokers keep each record through all faults, and level off', { 
   )
   await awaitNoBacklog(soak)
   const trends = monitor.trendsSince(calmFrom)
-  for (const line of [summaryOf(monitor), ...trends.map(({ text }) => text)]) t.diagnostic(line)
+  for (const line of [summaryOf(soak), ...trends.map(({ text }) => text)]) t.diagnostic(line)
   for (const [i, state] of monitor.states.entries()) {
     assert.ok(state?.metrics.sum('received_records_total'), `broker ${BROKERS[i]} got no records`)
   }
 
-  await overload(processes, cluster, load, line => t.diagnostic(line))
+  await overload(processes, cluster, load, extraTopics, line => t.diagnostic(line))
   await awaitNoBacklog(soak)
   t.diagnostic(await verifyRecords(soak, follower))
   t.diagnostic(`kcat has read all ${await orders.verify()} records of kafkajs`)
@@ -178,11 +190,12 @@ async function verifyRecords({ processes, load }: Soak, follower: Client): Promi
   return `of ${total} records, the follower has read ${followed}, and the last replay ${replayed}`
 }
 
-function summaryOf({ samples, last: { batches, seconds, cpuSeconds } }: Monitor): string {
+function summaryOf({ load, monitor: { samples, last } }: Soak): string {
+  const { batches, seconds, cpuSeconds } = last
   const peakOf = (measure: 'backlogSeconds' | 'bucketBytes'): number =>
     Math.max(...samples.map(sample => sample[measure]))
   return [
-    `${megabytes((batches * VALUE_BYTES) / seconds)}/s of ${megabytes(BYTES_A_SECOND)}/s`,
+    `${megabytes((batches * VALUE_BYTES) / seconds)}/s of ${megabytes(load.bytesASecond)}/s`,
     `${seconds.toFixed()} s`,
     `${(cpuSeconds / seconds).toFixed(2)} busy cores`,
     `backlog up to ${peakOf('backlogSeconds').toFixed()} s`,
