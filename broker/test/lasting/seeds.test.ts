@@ -4,6 +4,7 @@
  * Method: the rig in virtual time (README.md), with the cases and bounds of seeded.ts. Odd seeds
  * have the log, and even ones Waymark's broker.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { runSeeds, seedCount } from '../../../test/support/seeds.ts'

@@ -3,6 +3,7 @@
  * but no acknowledged record is lost, and the link still carries useful bytes.
  * Method: the matrix's rig in virtual time. The link needs 70 s for one send of each producer.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { BROKERS } from './brokers.ts'

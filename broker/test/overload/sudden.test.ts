@@ -3,6 +3,7 @@
  * the broker has by then taken far more than it can upload within the client's timeout.
  * Method: the matrix's rig in virtual time. The link needs 70 s for one send of each producer.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { SPREADING_BROKERS } from './brokers.ts'
