@@ -11,7 +11,8 @@ import { ERROR } from '../src/protocol/errors.ts'
 import { startBroker } from './support/kit.ts'
 
 const require = createRequire(import.meta.url)
-const KafkajsBroker = require('kafkajs/src/broker')
+const KafkajsBroker: { prototype: { joinGroup(): Promise<unknown> } } =
+  require('kafkajs/src/broker')
 const { createErrorFromCode } = require('kafkajs/src/protocol/error')
 
 test('each attempt to join a loading coordinator has its own connection', async t => {
