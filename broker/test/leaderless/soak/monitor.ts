@@ -1,4 +1,5 @@
 /** Takes the soak's samples from the brokers' metrics, from the bucket and from the system. */
+import { createHash } from 'node:crypto'
 import { cpus } from 'node:os'
 import { megabytes, type Sample, sampleText, type Trend, trendsOf } from '../../soak/samples.ts'
 import type { Bucket } from './bucket.ts'
@@ -53,6 +54,7 @@ export class Monitor {
         `producers ${this.#load.secondsBehind.toFixed()} s behind`,
         `backlog ${backlogSeconds.toFixed()} s`,
         `${bucket.proxy.requests.splice(0).length} requests`,
+        `fixed work ${fixedWorkMicroseconds().toFixed()} us`,
         `brokers ${memories.map(megabytes).join(' ')}`,
       ]
       processes.note(details.join(', '))
@@ -93,6 +95,19 @@ export class Monitor {
 
 export function busySeconds(): number {
   return sum(cpus(), ({ times }) => times.user + times.nice + times.sys) / 1000
+}
+
+/**
+ * Tells a slower machine, such as a guest on a busy host, from brokers that do more work. Each
+ * round is shorter than a time slice, so the median leaves out the waits for a core.
+ */
+function fixedWorkMicroseconds(): number {
+  const times = Array.from({ length: 21 }, () => {
+    const startMs = performance.now()
+    createHash('sha256').update(Buffer.alloc(100_000)).digest()
+    return 1000 * (performance.now() - startMs)
+  })
+  return times.sort((a, b) => a - b)[times.length >> 1]
 }
 
 function sum<T>(items: readonly T[], amountOf: (item: T) => number): number {
