@@ -1,4 +1,7 @@
-/** Goal: visit() lends the rows that scan() gives, and scan()'s iterator behaves as a generator. */
+/**
+ * Goal: visit() lends the rows that scan() gives, and scan()'s iterator behaves as a generator.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LentRow, Metastore, type MetastoreOptions } from '../../src/index.ts'

@@ -2,6 +2,7 @@
  * Goal: a client that asks for `connections=N` sees the same N ids for an address in all responses,
  * unless its librdkafka would be confused by them.
  * Method: requests over the wire. clients/peers/connections.test.ts has the real producer.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

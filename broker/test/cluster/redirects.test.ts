@@ -1,6 +1,7 @@
 /**
  * Goal: a consumer that cannot follow a refusal is redirected to the leader (fetch-redirects.ts).
  * Method: wire consumers of six partitions, at one of three brokers with six shards.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: maintain() uses its buffers again, but only those that the store has let go of.
  * Method: rounds over uploads of one size, so that each free buffer would fit the next request.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

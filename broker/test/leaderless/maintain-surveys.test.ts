@@ -1,6 +1,7 @@
 /**
  * Goal: a shard's survey of its objects hides no waste, and keeps idle rounds cheap.
  * Method: more objects than a survey needs, which no merge removes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: the operator sees a log's work and failures in the store's metrics, logger and traffic. */
+/**
+ * Goal: the operator sees a log's work and failures in the store's metrics, logger and traffic.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metastore } from 'waymark'

@@ -2,6 +2,7 @@
  * Goal: an overloaded LeaderlessLog refuses whole requests, and keeps the promises of ready() and
  * close(). A slow bucket gets larger objects.
  * Method: the bucket holds the uploads, and the test moves the clock by which the log measures.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: no batch is uploaded or committed long after its client has given it up.
  * Method: the bucket holds the uploads, and the test moves the clock by which the log measures them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

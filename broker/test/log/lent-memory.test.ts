@@ -3,6 +3,7 @@
  * filled is used again, also when a request that was overtaken goes on.
  * Method: an S3 that holds back the first put and the first get of records, until their repeats have
  * won and their memory was released. Released memory is overwritten.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -1,6 +1,7 @@
 /**
  * Goal: the broker refuses the batches that would outwait their request, and keeps their order.
  * Method: the bucket holds its uploads, and the test moves the clock by which the broker measures.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: beside replays that keep a thin link full, a consumer with pauses and upkeep make progress,
  * and a consumer that has left costs no GET.
  * Method: the read cache of both brokers in virtual time. Its link carries one GET at a time.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

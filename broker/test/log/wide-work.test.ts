@@ -1,6 +1,7 @@
 /**
  * Goal: work for thousands of partitions is spread over turns of the event loop, or not done twice.
  * Method: counts of calls, over a metastore in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: small and fast clients pass the queues of greedy and slow ones, in each share of memory.
  * Method: readers without sockets, which the test feeds, and looks at their pace by hand.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: levelling overlaps its jobs within its share of memory, misses no object after a failure,
  * and copies the bytes of many busy partitions once.
  * Method: a small share of memory, so that a few megabytes make many jobs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

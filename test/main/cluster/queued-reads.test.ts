@@ -1,4 +1,7 @@
-/** Goal: forwarded reads wait for room in their order, within limits, and stop no write for long. */
+/**
+ * Goal: forwarded reads wait for room in their order, within limits, and stop no write for long.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'

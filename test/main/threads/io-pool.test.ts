@@ -2,6 +2,7 @@
  * Goal: the pool keeps its threads busy while the bucket takes its time, makes no more tables at
  * once than it has threads, starts tasks by priority, and ends all tasks when it closes.
  * Method: a bucket on this thread that holds what it is asked for until the test lets it go.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

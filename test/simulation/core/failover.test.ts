@@ -2,6 +2,7 @@
  * Goal: when a leader is gone, all its groups have another one that commits within two election
  * timeouts (2 s), also when all followers stand at the same time and nodes are slow.
  * Method: failovers in virtual time, each from a seed. npm run dev -- sim --failovers runs others.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

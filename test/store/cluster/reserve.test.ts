@@ -1,6 +1,7 @@
 /**
  * Goal: with `reserve`, a commit waits for one write, on every kind of caller and through a failover.
  * Method: counts the shard's writes, and cuts off the leader while a refill is in flight.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: calls through a follower wait for each other no more than calls on the leader, keep their
  * priority, and are cancelled. Method: two nodes, and a bucket that holds the gets of tables.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, mock, test } from 'node:test'

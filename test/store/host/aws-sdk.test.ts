@@ -3,6 +3,7 @@
  * commit nor a failover waits for that.
  * Method: a preloaded module notes each thread that loads a file of the SDK. Once the stores are
  * open, it holds such a thread up until the end.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
