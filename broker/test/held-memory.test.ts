@@ -2,6 +2,7 @@
  * Goal: the limits bound what the process really holds, and what is deleted or closed is freed.
  * Method: brokers in this process. Memory is measured after a full garbage collection.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

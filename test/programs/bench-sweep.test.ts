@@ -2,6 +2,7 @@
  * Goal: the sweep keeps working, and names the rows whose cost grows.
  * Method: its small mode, which checks every answer; and made-up costs.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -4,6 +4,7 @@
  * Method: both releases go through the same steps on a bucket that counts. No timer uses the bucket,
  * but an election on a busy machine does, so a step that exceeds its limit gets further attempts.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -37,12 +37,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     subject: 'leaderless topics, stateless brokers, LeaderlessLog, or the rules of append()',
     installs: [...CLIENTS, 'ceph', 'buckets'],
     tests:
-      /^(broker\/test\/(releases\/)?(leaderless|stateless)|test\/programs\/examples\/leaderless)/,
+      /^(broker\/test\/(releases\/)?(leaderless|stateless)|test\/(store\/append\/|programs\/examples\/leaderless))/,
   },
   storage: {
     subject: 'tables, recovery, garbage collection or a kind of bucket',
     installs: ['ceph', 'buckets'],
-    tests: /^test\/(shared\/bucket\/|store\/(cold|recovery|real-servers|s3)|simulation\/garbage)/,
+    tests:
+      /^test\/(shared\/bucket\/|store\/(cold|garbage|recovery|real-servers|s3)|simulation\/garbage)/,
   },
   disks: {
     subject: 'the log, a start, or another file of the dataDir',
@@ -53,6 +54,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
     subject: 'Raft, the connections between members, or a timeout',
     installs: ['network', 'ceph', 'buckets'],
     tests: /^test\/(simulation\/(core|nodes)|network|store\/cluster|programs\/chaos)\//,
+  },
+  procedures: {
+    subject: "a cluster's creation, restore, split or retirement, or a guard against slips",
+    installs: ['kcat'],
+    tests: /^(test\/main\/(bootstrap|lineage|cli)\/|broker\/test\/cluster\/(slips|split))/,
   },
   upgrades: {
     subject: 'a stored or wire format, or the public API',

@@ -2,6 +2,7 @@
  * Goal: a collection costs what has changed, also after a restart, and leaves no garbage for good.
  * Method: the blocks that rounds read in two stores, of which one has ten times the objects.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

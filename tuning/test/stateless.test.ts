@@ -2,6 +2,7 @@
  * Goal: bench runs members with stateless brokers and shared objects, and all results are right.
  * Method: tiny trials. A wrong result would end the command with an error.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

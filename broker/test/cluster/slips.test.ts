@@ -4,6 +4,7 @@
  * Method: three brokers on a bucket in a directory, a producer and a consumer on the wire, and the
  * compiled commands.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

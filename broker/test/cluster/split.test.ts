@@ -3,6 +3,7 @@
  * to six that all lead. Clients find every record, group offset and ACL, and no aborted record.
  * Method: the page's commands on a bucket in a directory. KafkaJS writes; it and librdkafka read.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'

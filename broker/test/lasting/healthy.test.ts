@@ -3,6 +3,7 @@
  * longer than its bucket takes.
  * Method: the rig in virtual time (README.md), with far buckets and slow uploads on a wide link.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -3,6 +3,7 @@
  * times out, no partition starves, and the goodput recovers when the load falls.
  * Method: the rig in virtual time (README.md), with producers that retry as Java's do.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { drawCase } from './seeded.ts'

@@ -3,6 +3,7 @@
  * maintenance.
  * Method: the rig in virtual time (README.md). Six consumers replay over a link of 2 MB/s.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { expectCase } from './verdict.ts'

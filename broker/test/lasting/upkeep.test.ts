@@ -1,6 +1,7 @@
 /**
  * Goal: while a broker sheds writes, its maintenance leaves most of the link to producers, and ends.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a round of maintain() costs what has changed, and not what has piled up or is stored.
  * Method: count the requests to the bucket, and the rows that the store returns.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

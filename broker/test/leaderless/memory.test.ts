@@ -2,6 +2,7 @@
  * Goal: a LeaderlessLog keeps its limits of memory under any load, and close() frees all of it.
  * Method: the bucket is a directory, so the process holds only what the log and the store hold.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

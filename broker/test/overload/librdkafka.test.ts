@@ -2,6 +2,7 @@
  * Goal: on a bad link, librdkafka loses no record and makes progress.
  * Method: the matrix in real time (README.md).
  * @slow
+ * @release
  */
 import { describe, test } from 'node:test'
 import { skipWithoutDebian } from '../leaderless/clients/clients.ts'

@@ -2,6 +2,7 @@
  * Goal: on a bad link, @platformatic/kafka loses no acknowledged record and makes progress.
  * Method: the matrix in virtual time (README.md).
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { casesOf } from './matrix.ts'

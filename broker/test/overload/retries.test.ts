@@ -3,6 +3,7 @@
  * whole requests and stamp each attempt anew, and kafkajs also assigns the partitions anew.
  * Method: for each way, the case of the matrix's rig that it hits hardest, in virtual time.
  * @slow
+ * @release
  */
 import test from 'node:test'
 import { BROKERS, SPREADING_BROKERS } from './brokers.ts'

@@ -4,6 +4,7 @@
  * Method: the steps of a start up to its claim, on real files and a bucket in memory. From one step
  * on, every call of the bucket and every change of a name fails, as for a process that has died.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

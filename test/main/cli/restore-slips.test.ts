@@ -3,6 +3,7 @@
  * restore by the manual gets none.
  * Method: the commands' checks on a bucket in memory, and the compiled commands on a directory.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * never the work of maintenance. Each loss has its own flag.
  * Method: real stores on a bucket in memory. All records have the same size and timestamp.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

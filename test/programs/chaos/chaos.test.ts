@@ -3,6 +3,7 @@
  * more and longer runs. Method: a short run of three nodes, with some faults of each kind that
  * needs no root.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * each shard's plans are still from one snapshot.
  * Method: logs of many small extents. The tests count the extents that are planned.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

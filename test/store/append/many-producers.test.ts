@@ -2,6 +2,7 @@
  * Goal: a million producers take no memory beyond the memtables and caches, and all are remembered.
  * Method: the heaps of all threads are limited to less than an object for each producer would take.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

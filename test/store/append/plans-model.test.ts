@@ -6,6 +6,7 @@
  * expected extents come from listExtents() and the ends from the test's own count, so neither
  * relies on remembered ends. Seeds: WAYMARK_APPEND_SEEDS.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -4,6 +4,7 @@
  * Method: the slow parts stop altogether, while more writes are acknowledged than all windows and
  * rings hold. Election timeouts are so long that a busy machine alone does not reach them.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * Method: a hundred start in turn in one dataDir, and die with calls in flight. Some are processes
  * that get SIGKILL. Each Map and Set that is given a key like their ids is inspected afterwards.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'

@@ -4,6 +4,7 @@
  * Method: counts the reads of this thread, its loader and the worker. A reverse list is the plain
  * way, because only the merge serves it.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'

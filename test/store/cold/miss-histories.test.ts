@@ -4,6 +4,7 @@
  * Method: two stores get the same random bursts of calls, none of which waits for another. One has
  * `readPath: 'worker'`. The other has a tiny cache, and its local files are damaged and removed.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'

@@ -5,6 +5,7 @@
  * uploads, commits in doubt, gaps, expiry, failovers and the option sharedObjects. It does not
  * decide the timing.
  * @slow
+ * @release
  */
 import { test } from 'node:test'
 import { clock } from '../../../../src/shared/clock.ts'

@@ -4,6 +4,7 @@
  * Method: seeded stores whose packs are cut and hidden by newer tables and tails. A model derives
  * the new rows from the dump's lines. interrupted-starts.test.ts interrupts such splits.
  * @slow
+ * @release
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

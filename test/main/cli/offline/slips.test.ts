@@ -4,6 +4,7 @@
  * Method: real stores on a bucket in memory, and the commands on a directory. The simulation of
  * shared objects mixes these slips with crashes.
  * @slow
+ * @release
  */
 
 import assert from 'node:assert/strict'
