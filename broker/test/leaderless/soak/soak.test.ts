@@ -15,7 +15,8 @@
  * By default the rate is a quarter of the goodput in a short trial, and at most 8 MB/s (goodput.ts).
  * A rate near the machine's limit fails, as 8 MB/s does on one core. The producers then never catch
  * up, and MinIO, which shares the cores, stays slow. Maintenance and the replay give way to the
- * producers, so the wait for them fails.
+ * producers, so the wait for them fails. A machine that slows down after the trial stalls all five
+ * brokers at once, and a stall of a second can cause an election.
  *
  * The samples and the brokers' warnings are written to .build/leaderless-soak.log.
  * @slow
